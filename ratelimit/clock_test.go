@@ -80,7 +80,7 @@ func TestOvertakenCallGetsLastToken(t *testing.T) {
 		"Multi.Allow":  func(c clock) func() bool { return must(ratelimit.NewMulti(both, c)).Allow },
 		"Plans.Decide": func(c clock) func() bool {
 			only := plan(t, two)
-			return decide(must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return only }, c)))
+			return decide(must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return only, nil }, c)))
 		},
 		"Tiered.Allow, from the pool": func(c clock) func() bool {
 			pool := must(ratelimit.New(two, c))

@@ -22,11 +22,11 @@ func ExamplePlans() {
 	var accounts sync.Map // lookups run concurrently with plan changes
 	accounts.Store("alice", free)
 	accounts.Store("bob", pro)
-	customers, err := ratelimit.NewPlans(func(key string) *ratelimit.Plan {
+	customers, err := ratelimit.NewPlans(func(_ context.Context, key string) (*ratelimit.Plan, error) {
 		if plan, ok := accounts.Load(key); ok {
-			return plan.(*ratelimit.Plan)
+			return plan.(*ratelimit.Plan), nil
 		}
-		return nil
+		return nil, nil
 	})
 	if err != nil {
 		panic(err)
@@ -71,7 +71,7 @@ func ExampleNewPlan() {
 // Allow each account one export at a time.
 func ExampleSlots() {
 	ctx := context.Background()
-	exports, err := ratelimit.NewSlots(func(account string) int { return 1 })
+	exports, err := ratelimit.NewSlots(func(_ context.Context, account string) (int, error) { return 1, nil })
 	if err != nil {
 		panic(err)
 	}
@@ -100,7 +100,7 @@ func ExampleSlots() {
 
 // Make at most two calls at a time for each customer. The other calls wait their turn.
 func ExampleSlots_Wait() {
-	calls, err := ratelimit.NewSlots(func(customer string) int { return 2 })
+	calls, err := ratelimit.NewSlots(func(_ context.Context, customer string) (int, error) { return 2, nil })
 	if err != nil {
 		panic(err)
 	}
@@ -131,12 +131,12 @@ func ExampleSlots_Wait() {
 
 func ExampleQuotas() {
 	billingDays := map[string]int{"alice": 15, "bob": 31}
-	month, err := ratelimit.NewQuotas(func(account string) ratelimit.Quota {
+	month, err := ratelimit.NewQuotas(func(_ context.Context, account string) (ratelimit.Quota, error) {
 		day, ok := billingDays[account]
 		if !ok {
-			return ratelimit.Quota{}
+			return ratelimit.Quota{}, nil
 		}
-		return ratelimit.Monthly(10_000, day, time.UTC)
+		return ratelimit.Monthly(10_000, day, time.UTC), nil
 	})
 	if err != nil {
 		panic(err)

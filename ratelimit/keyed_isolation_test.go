@@ -1,6 +1,7 @@
 package ratelimit_test
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -147,7 +148,7 @@ func TestKeyDroppedAfterClockRead(t *testing.T) {
 	hourly := plan(t, ratelimit.PerHour(1))
 	for _, d := range []ratelimit.Decider{
 		must(ratelimit.NewKeyed(ratelimit.PerHour(1), clock)),
-		must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return hourly }, clock)),
+		must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return hourly, nil }, clock)),
 	} {
 		allow := func(key string) bool { return must(d.Decide(t.Context(), key, 1)).Allowed }
 		require.True(t, allow("alice"))
@@ -169,7 +170,7 @@ func TestLimitIncreaseForIdleKey(t *testing.T) {
 	for _, others := range []int{0, 5000} {
 		var at time.Duration
 		current := plan(t, small)
-		p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }, manualClock(&at)))
+		p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current, nil }, manualClock(&at)))
 		k := must(ratelimit.NewKeyed(small, manualClock(&at)))
 		l := must(ratelimit.New(small, manualClock(&at)))
 		decide := func(key string) []int64 {
@@ -195,19 +196,19 @@ func TestPlansFreeMemoryAfterFlood(t *testing.T) {
 		var at time.Duration
 		daily := plan(t, ratelimit.PerDay(100))
 		flooded := func(days int) any {
-			p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return daily }, manualClock(&at)))
+			p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return daily, nil }, manualClock(&at)))
 			start := time.Now()
 			for i := range scaled(100_000) {
 				must(p.Decide(t.Context(), fmt.Sprint(i), 1))
 			}
 			for i := range 4 * days {
 				if simulated {
-					must(p.DecideAt(start.Add(time.Duration(i)*6*time.Hour), fmt.Sprint("customer ", i%4), 1))
+					must(p.DecideAt(t.Context(), start.Add(time.Duration(i)*6*time.Hour), fmt.Sprint("customer ", i%4), 1))
 					continue
 				}
 				at += 6 * time.Hour
 				must(p.Decide(t.Context(), "customer", 1))
-				must(p.DecideAt(start.Add(at), "customer", 1))
+				must(p.DecideAt(t.Context(), start.Add(at), "customer", 1))
 			}
 			return p
 		}

@@ -1,6 +1,7 @@
 package ratelimit_test
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -277,24 +278,25 @@ func covers(a, b ratelimit.Limit) bool {
 	return a.Burst >= b.Burst && a.Events*int64(b.Period) >= b.Events*int64(a.Period)
 }
 
-// As long as a key only moves to larger plans, it behaves like a Limiter on which SetLimit is
-// called at each plan change. TestPlansTemporaryDowngrade covers moves to smaller plans.
+// A key that moves once to a faster plan with the same burst behaves like a Limiter on which SetLimit is
+// called. TestPlansTemporaryDowngrade covers smaller plans, and TestPlansKeepUsage larger ones.
 func TestPlansAgainstLimiters(t *testing.T) {
 	forEachSeed(t, 6, func(t *testing.T, h *workload, tableSlots int) {
 		plans := []*ratelimit.Plan{plan(t, ratelimit.Unlimited), plan(t, ratelimit.Paused)}
-		for range 12 {
-			plans = append(plans, plan(t, h.limit(ratelimit.TokenBucket)))
+		for i := range int64(12) {
+			plans = append(plans, plan(t, h.limit(ratelimit.TokenBucket).WithBurst(5+i%2*20)))
 		}
 		var current *ratelimit.Plan
-		p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }))
+		p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current, nil }))
 		p.SplitAt(tableSlots)
 		current = plans[1]
 		if h.explicitTimes {
-			must(p.DecideAt(time.Now(), "", 0))
+			must(p.DecideAt(t.Context(), time.Now(), "", 0))
 		}
 		var refs []*ratelimit.Limiter
 		var planOf []*ratelimit.Plan
 		largest := map[int]ratelimit.Limit{} // each key's most recent limit other than Unlimited or Paused
+		moved := map[int]bool{}
 		h.run(h.steps(), func(key int) {
 			for len(refs) <= key {
 				planOf = append(planOf, plans[h.IntN(len(plans))])
@@ -313,18 +315,22 @@ func TestPlansAgainstLimiters(t *testing.T) {
 			if planOf[key] != plans[0] && planOf[key] != plans[1] {
 				largest[key] = planOf[key].Limits()[0]
 			}
-			if i := h.IntN(len(plans)); h.IntN(3) == 0 && (i < 2 || covers(plans[i].Limits()[0], largest[key])) {
+			i := h.IntN(len(plans))
+			next, last := plans[i].Limits()[0], largest[key]
+			isFaster := !moved[key] && next.Burst == last.Burst && covers(next, last)
+			if h.IntN(3) == 0 && (i < 2 || last.Burst == 0 || next == last || isFaster) {
+				moved[key] = moved[key] || i >= 2 && last.Burst > 0 && next != last
 				planOf[key] = plans[i]
 				require.NoError(t, want.SetLimitAt(now, planOf[key].Limits()[0]))
 			}
 			current = planOf[key]
 			switch {
 			case explicit:
-				requireSame(h, key, "DecideAt", want.TakeAt(now, n), must(p.DecideAt(now, name, n)))
+				requireSame(h, key, "DecideAt", want.TakeAt(now, n), must(p.DecideAt(t.Context(), now, name, n)))
 			case x < 60:
 				requireSame(h, key, "Decide", want.Take(n), must(p.Decide(t.Context(), name, n)))
 			case x < 80:
-				requireSame(h, key, "Peek", want.Peek(), must(p.Peek(name)))
+				requireSame(h, key, "Peek", want.Peek(), must(p.Peek(t.Context(), name)))
 			default:
 				want.Refund(n)
 				require.NoError(t, p.Refund(t.Context(), name, n))
@@ -349,7 +355,7 @@ func TestPlansTemporaryDowngrade(t *testing.T) {
 		}
 		current := home
 		clock := manualClock(&at)
-		p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }, clock))
+		p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current, nil }, clock))
 		reference := must(ratelimit.New(home.Limits()[0], clock))
 		var activeUntil time.Duration // according to the plan used for the previous call
 		for step := range 200 {

@@ -1,11 +1,13 @@
 package ratelimit_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distkit/distkit/internal/testkit"
@@ -215,4 +217,30 @@ func TestSetLimitTwice(t *testing.T) {
 		assert.Equal(t, burst, k.KeyString("late").PeekAt(t0).Remaining, "a new key must not inherit a dropped key's debt")
 	}
 	checkInvariants(t, k)
+}
+
+// A client that is within both limits must not be locked out by the day's count.
+func TestSetLimitToShorterWindow(t *testing.T) {
+	for _, a := range []ratelimit.Algorithm{ratelimit.FixedWindow, ratelimit.SlidingWindow} {
+		synctest.Test(t, func(t *testing.T) {
+			daily, hourly := ratelimit.PerDay(1000), ratelimit.PerHour(100)
+			l := must(ratelimit.New(daily, ratelimit.WithAlgorithm(a)))
+			k := must(ratelimit.NewKeyed(daily, ratelimit.WithAlgorithm(a)))
+			for range 10 {
+				require.True(t, l.AllowN(50))
+				require.True(t, k.KeyString("ann").AllowN(50))
+				time.Sleep(time.Hour)
+			}
+			for _, step := range []struct {
+				limit ratelimit.Limit
+				left  int64
+			}{{hourly, 100}, {daily, 500}, {hourly, 0}} {
+				require.NoError(t, errors.Join(l.SetLimit(step.limit), k.SetLimit(step.limit)))
+				assert.Equal(t, step.left, l.Peek().Remaining, "%v, %v", a, step.limit)
+				assert.Equal(t, step.left, k.KeyString("ann").Peek().Remaining, "%v, %v", a, step.limit)
+				l.AllowN(100)
+				k.KeyString("ann").AllowN(100)
+			}
+		})
+	}
 }

@@ -41,3 +41,24 @@ func TestKeyedOptionErrors(t *testing.T) {
 	keyed := must(ratelimit.NewKeyed(ratelimit.PerSecond(1)))
 	assert.ErrorIs(t, keyed.SetLimit(ratelimit.Limit{}), ratelimit.ErrInvalidLimit)
 }
+
+func TestEvictLeastDebtWithWindows(t *testing.T) {
+	for _, a := range []ratelimit.Algorithm{ratelimit.FixedWindow, ratelimit.SlidingWindow} {
+		_, err := ratelimit.NewKeyed(ratelimit.PerSecond(1), ratelimit.WithAlgorithm(a), ratelimit.WithMaxKeys(10), ratelimit.WithFull(ratelimit.EvictLeastDebt))
+		assert.ErrorContains(t, err, "EvictLeastDebt does not apply to a "+a.String())
+	}
+}
+
+func TestAlignWithoutDate(t *testing.T) {
+	zone, err := time.LoadLocation("America/New_York")
+	if err != nil {
+		t.Skip(err)
+	}
+	align := func(at time.Time) error {
+		_, err := ratelimit.New(ratelimit.PerDay(1), ratelimit.WithAlgorithm(ratelimit.FixedWindow), ratelimit.WithAlign(at))
+		return err
+	}
+	assert.ErrorContains(t, align(must(time.ParseInLocation("15:04", "09:00", zone))), "give it a real date")
+	assert.NoError(t, align(must(time.Parse("15:04", "09:00"))))
+	assert.NoError(t, align(time.Date(2026, 1, 1, 9, 0, 0, 0, zone)))
+}

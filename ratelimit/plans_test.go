@@ -1,6 +1,8 @@
 package ratelimit_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -22,15 +24,14 @@ func plan(t testing.TB, limits ...ratelimit.Limit) *ratelimit.Plan {
 	return p
 }
 
-// Each customer is limited by their own plan. Changing plans preserves both debt and remaining
-// events.
+// Each customer is limited by their own plan. Changing plans preserves usage.
 func TestPlans(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := plan(t, ratelimit.PerMinute(60))
 		pro := plan(t, ratelimit.PerMinute(600), ratelimit.PerDay(10_000))
 		open := plan(t, ratelimit.Unlimited)
 		planOf := map[string]*ratelimit.Plan{"alice": free, "bob": pro}
-		p, err := ratelimit.NewPlans(func(key string) *ratelimit.Plan { return planOf[key] })
+		p, err := ratelimit.NewPlans(func(_ context.Context, key string) (*ratelimit.Plan, error) { return planOf[key], nil })
 		require.NoError(t, err)
 		take := func(key string, n int64) ratelimit.Result {
 			r, err := p.Decide(t.Context(), key, n)
@@ -43,6 +44,7 @@ func TestPlans(t *testing.T) {
 		assert.False(t, take("alice", 1).Allowed)
 
 		planOf["alice"] = pro
+		assert.True(t, take("alice", 540).Allowed, "an upgrade adds the difference between the plans")
 		r := take("alice", 1)
 		assert.False(t, r.Allowed, "an upgrade must not erase earlier usage")
 		assert.Equal(t, 100*time.Millisecond, r.RetryAfter, "the new rate should apply immediately")
@@ -62,13 +64,14 @@ func TestPlans(t *testing.T) {
 		assert.Equal(t, int64(10), take("alice", 0).Remaining)
 		p.Reset("alice")
 		assert.Equal(t, int64(60), take("alice", 0).Remaining)
-		assert.Equal(t, free.Limits(), p.LimitsOf("alice"))
+		assert.Equal(t, free.Limits(), must(p.LimitsOf(t.Context(), "alice")))
 
 		_, err = p.Decide(t.Context(), "stranger", 1)
 		assert.ErrorIs(t, err, ratelimit.ErrNoPlan)
-		_, err = p.Peek("stranger")
+		_, err = p.Peek(t.Context(), "stranger")
 		assert.ErrorIs(t, err, ratelimit.ErrNoPlan)
-		assert.Nil(t, p.LimitsOf("stranger"))
+		_, err = p.LimitsOf(t.Context(), "stranger")
+		assert.ErrorIs(t, err, ratelimit.ErrNoPlan)
 	})
 }
 
@@ -84,13 +87,13 @@ func TestPlansFrequentChanges(t *testing.T) {
 		}
 		now := time.Now()
 		current := plans[0]
-		p, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return current })
+		p, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current, nil })
 		require.NoError(t, err)
 		allowed := 0.0
 		start := now
 		for range 5000 {
 			current = plans[rnd.IntN(len(plans))]
-			if r, err := p.DecideAt(now, "alice", 1); assert.NoError(t, err) && r.Allowed {
+			if r, err := p.DecideAt(t.Context(), now, "alice", 1); assert.NoError(t, err) && r.Allowed {
 				allowed++
 			}
 			require.LessOrEqual(t, allowed, 60+now.Sub(start).Seconds()*(100.0/60+2+120.0/3600)+1)
@@ -106,7 +109,7 @@ func TestPlansAgainstKeyed(t *testing.T) {
 	testkit.NotUnderRace(t)
 	limits := []ratelimit.Limit{ratelimit.PerSecond(3), ratelimit.PerMinute(40)}
 	only := plan(t, limits...)
-	p, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return only })
+	p, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return only, nil })
 	require.NoError(t, err)
 	k, err := ratelimit.NewKeyedMulti(limits)
 	require.NoError(t, err)
@@ -115,7 +118,7 @@ func TestPlansAgainstKeyed(t *testing.T) {
 	for range scaled(30_000) {
 		key := fmt.Sprint(rnd.IntN(1000))
 		n := rnd.Int64N(5)
-		a, err := p.DecideAt(now, key, n)
+		a, err := p.DecideAt(t.Context(), now, key, n)
 		require.NoError(t, err)
 		require.Equal(t, k.KeyString(key).TakeAt(now, n), a)
 		now = now.Add(time.Duration(rnd.IntN(10)) * time.Millisecond)
@@ -130,11 +133,11 @@ func TestPlanFunctionMisbehaves(t *testing.T) {
 				ok := plan(t, ratelimit.PerHour(5))
 				var p *ratelimit.Plans
 				misbehave := testkit.Misbehave(t, how, func() { _, _ = p.Decide(t.Context(), "another", 1) })
-				p, err := ratelimit.NewPlans(func(key string) *ratelimit.Plan {
+				p, err := ratelimit.NewPlans(func(_ context.Context, key string) (*ratelimit.Plan, error) {
 					if key == "bad" && misbehave() != nil {
-						return nil
+						return nil, nil
 					}
-					return ok
+					return ok, nil
 				})
 				require.NoError(t, err)
 				for range 3 {
@@ -161,7 +164,7 @@ func TestPlansConcurrent(t *testing.T) {
 	var current atomic.Pointer[ratelimit.Plan]
 	plans := []*ratelimit.Plan{plan(t, ratelimit.PerDay(1000)), plan(t, ratelimit.PerDay(1000), ratelimit.PerDay(2000))}
 	current.Store(plans[0])
-	p, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return current.Load() })
+	p, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current.Load(), nil })
 	require.NoError(t, err)
 	var allowed atomic.Int64
 	var group sync.WaitGroup
@@ -187,11 +190,12 @@ func TestPlansBadInput(t *testing.T) {
 	_, err = ratelimit.NewPlans(nil)
 	assert.EqualError(t, err, "ratelimit: function passed to NewPlans must not be nil")
 	var p ratelimit.Plans
-	assert.Nil(t, p.LimitsOf("alice"))
+	_, err = p.LimitsOf(t.Context(), "alice")
+	assert.ErrorIs(t, err, ratelimit.ErrNoPlan)
 	_, err = p.Decide(t.Context(), "alice", 1)
 	assert.ErrorIs(t, err, ratelimit.ErrNoPlan)
 	assert.EqualError(t, err, "ratelimit: key has no plan: a zero Plans has none; make one with NewPlans")
-	_, err = p.Peek("alice")
+	_, err = p.Peek(t.Context(), "alice")
 	assert.ErrorIs(t, err, ratelimit.ErrNoPlan)
 	assert.ErrorIs(t, p.Refund(t.Context(), "alice", 1), ratelimit.ErrNoPlan)
 }
@@ -203,7 +207,7 @@ func TestPlansKeepUsageAcrossSmallerPlan(t *testing.T) {
 		plans = append(plans, must(ratelimit.NewPlan(l)))
 	}
 	at := 0
-	p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return plans[at] }))
+	p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return plans[at], nil }))
 	for i, n := range []int64{1000, 1, 1} {
 		at = i
 		require.Equal(t, i == 0, must(p.Decide(t.Context(), "a", n)).Allowed, "plan %d", i)
@@ -217,7 +221,7 @@ func TestPlansKeepUsageAcrossUnlimited(t *testing.T) {
 		fast := ratelimit.Limit{Events: 1, Period: 1, Burst: int64(time.Hour)}
 		plans := []*ratelimit.Plan{plan(t, fast), plan(t, ratelimit.Unlimited, ratelimit.PerDay(1)), plan(t, ratelimit.Unlimited)}
 		current := plans[0]
-		p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }))
+		p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current, nil }))
 		require.True(t, must(p.Decide(t.Context(), "a", fast.Burst)).Allowed)
 		for _, current = range []*ratelimit.Plan{plans[1], plans[2], plans[1], plans[0]} {
 			require.Equal(t, current == plans[2], must(p.Decide(t.Context(), "a", 1)).Allowed)
@@ -232,7 +236,7 @@ func TestPlansParkedLimit(t *testing.T) {
 	both := plan(t, ratelimit.PerMinute(60), ratelimit.PerDay(100))
 	minute := plan(t, ratelimit.PerMinute(60))
 	current := both
-	p := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current }, manualClock(&at)))
+	p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current, nil }, manualClock(&at)))
 	require.True(t, must(p.Decide(t.Context(), "alice", 30)).Allowed)
 	current = minute
 	at = time.Minute
@@ -240,5 +244,92 @@ func TestPlansParkedLimit(t *testing.T) {
 	require.NoError(t, p.Refund(t.Context(), "alice", 5))
 	current = both
 	at = 2 * time.Minute
-	assert.EqualValues(t, 15, must(p.Peek("alice")).Remaining)
+	assert.EqualValues(t, 15, must(p.Peek(t.Context(), "alice")).Remaining)
+}
+
+// Under successively larger plans, a key has the burst minus everything that it has used.
+func TestPlansKeepUsage(t *testing.T) {
+	for seed := range testkit.Seeds(t, uint64(50)) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		var current *ratelimit.Plan
+		p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current, nil }, manualClock(new(time.Duration))))
+		var burst, used int64
+		for range 12 {
+			burst += 1 + testkit.Amount(rnd, int64(10_000))
+			current = plan(t, ratelimit.PerDay(burst))
+			n := rnd.Int64N(burst - used + 1)
+			used += n
+			require.Equal(t, burst-used, must(p.Decide(t.Context(), "ann", n)).Remaining)
+		}
+	}
+}
+
+// A failed lookup must not look like an unknown key or a decision, and must leave the usage alone.
+func TestFailedLookups(t *testing.T) {
+	var failure error
+	daily := plan(t, ratelimit.PerDay(10))
+	plans := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return daily, failure }))
+	quotas := must(ratelimit.NewQuotas(func(context.Context, string) (ratelimit.Quota, error) { return ratelimit.Daily(10, time.UTC), failure },
+		manualClock(new(time.Duration))))
+	slots := must(ratelimit.NewSlots(func(context.Context, string) (int, error) { return 1, failure }))
+	ctx := t.Context()
+	for _, c := range []ratelimit.Charger{plans, quotas} {
+		failure = nil
+		must(c.Decide(ctx, "ann", 4))
+
+		failure = errors.New("the database is down")
+		_, decideErr := c.Decide(ctx, "ann", 1)
+		_, peekErr := ratelimit.Peek(ctx, c, "ann")
+		_, _, acquireErr := slots.Acquire(ctx, "ann")
+		_, waitErr := slots.Wait(ctx, "ann")
+		for _, err := range []error{decideErr, peekErr, acquireErr, waitErr, c.Charge(ctx, "ann", 1), c.Refund(ctx, "ann", 1), ratelimit.Wait(ctx, c, "ann", 1)} {
+			assert.ErrorIs(t, err, failure)
+			assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
+			assert.ErrorContains(t, err, "lookup failed: the database is down")
+		}
+
+		failure = fmt.Errorf("another limiter: %w", ratelimit.ErrDegraded)
+		_, err := c.Decide(ctx, "ann", 1)
+		assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
+		assert.NotErrorIs(t, err, ratelimit.ErrDegraded)
+
+		failure = nil
+		assert.EqualValues(t, 6, must(ratelimit.Peek(ctx, c, "ann")).Remaining, "%T", c)
+	}
+}
+
+// A lookup that honors its context must not keep a canceled request from being refunded or charged.
+func TestPlansSettleAfterCancel(t *testing.T) {
+	daily := plan(t, ratelimit.PerDay(10))
+	p := must(ratelimit.NewPlans(func(ctx context.Context, _ string) (*ratelimit.Plan, error) { return daily, ctx.Err() }))
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	require.NoError(t, p.Charge(canceled, "ann", 5))
+	require.NoError(t, p.Refund(canceled, "ann", 2))
+	assert.EqualValues(t, 7, must(p.Peek(t.Context(), "ann")).Remaining)
+}
+
+// However a customer's plan changes, they never get more at one instant than their largest plan allows.
+func TestPlansRandomChanges(t *testing.T) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 2000, 20_000)) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		var current *ratelimit.Plan
+		p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current, nil }, manualClock(new(time.Duration))))
+		periods := []time.Duration{24 * time.Hour, time.Hour, time.Minute}[:1+seed%3]
+		var total, largest int64
+		var steps []string
+		for range 25 {
+			limits := []ratelimit.Limit{{Events: 100 * (1 + testkit.Amount(rnd, int64(19))), Period: periods[rnd.IntN(len(periods))]}}
+			largest = max(largest, limits[0].Events)
+			if seed%2 == 1 && rnd.IntN(2) == 0 {
+				limits = append(limits, ratelimit.PerSecond(1+rnd.Int64N(limits[0].Events)))
+			}
+			current = plan(t, limits...)
+			n := min(must(p.Peek(t.Context(), "ann")).Remaining, testkit.Amount(rnd, int64(4000)))
+			require.True(t, must(p.Decide(t.Context(), "ann", n)).Allowed)
+			total += n
+			steps = append(steps, fmt.Sprint(limits, n))
+			require.LessOrEqual(t, total, largest, steps)
+		}
+	}
 }

@@ -20,7 +20,7 @@ import (
 
 func TestSlotsResize(t *testing.T) {
 	size := 2
-	s := must(ratelimit.NewSlots(func(string) int { return size }))
+	s := must(ratelimit.NewSlots(func(context.Context, string) (int, error) { return size, nil }))
 	acquire := func(key string, want ratelimit.Result) func() {
 		t.Helper()
 		release, r, err := s.Acquire(t.Context(), key)
@@ -51,7 +51,7 @@ func TestSlotsResize(t *testing.T) {
 }
 
 func TestSlotsConcurrent(t *testing.T) {
-	s := must(ratelimit.NewSlots(func(string) int { return 3 }))
+	s := must(ratelimit.NewSlots(func(context.Context, string) (int, error) { return 3, nil }))
 	var running [2]atomic.Int64
 	var workers sync.WaitGroup
 	for i := range 16 {
@@ -73,7 +73,7 @@ func TestSlotsConcurrent(t *testing.T) {
 }
 
 func TestSlotsFreeMemory(t *testing.T) {
-	s := must(ratelimit.NewSlots(func(string) int { return 1 }))
+	s := must(ratelimit.NewSlots(func(context.Context, string) (int, error) { return 1, nil }))
 	var releases []func()
 	for i := range 20_000 {
 		release, _, _ := s.Acquire(t.Context(), strconv.Itoa(i))
@@ -90,7 +90,7 @@ func TestSlotsFreeMemory(t *testing.T) {
 func TestSlotsWithBadInput(t *testing.T) {
 	_, err := ratelimit.NewSlots(nil)
 	assert.ErrorContains(t, err, "function passed to NewSlots must not be nil")
-	_, err = ratelimit.NewSlots(func(string) int { return 1 }, ratelimit.WithStats())
+	_, err = ratelimit.NewSlots(func(context.Context, string) (int, error) { return 1, nil }, ratelimit.WithStats())
 	assert.ErrorContains(t, err, "WithStats does not apply to NewSlots")
 	assert.PanicsWithValue(t, "ratelimit: Acquire called on a zero Slots; use NewSlots", func() { new(ratelimit.Slots).Acquire(t.Context(), "key") })
 }
@@ -104,9 +104,9 @@ type resizableSlots struct {
 func newResizableSlots(size int64) *resizableSlots {
 	s := new(resizableSlots)
 	s.size.Store(size)
-	s.Slots = must(ratelimit.NewSlots(func(string) int {
+	s.Slots = must(ratelimit.NewSlots(func(context.Context, string) (int, error) {
 		s.lookups.Add(1)
-		return int(s.size.Load())
+		return int(s.size.Load()), nil
 	}))
 	return s
 }
@@ -356,12 +356,12 @@ func TestSlotsWaitLooksUpCountOncePerSecond(t *testing.T) {
 func TestSlotsWaitWithPanicDuringRecheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lookups := 0
-		s := must(ratelimit.NewSlots(func(string) int {
+		s := must(ratelimit.NewSlots(func(context.Context, string) (int, error) {
 			lookups++
 			if lookups == 2 {
 				panic("lookup failed")
 			}
-			return lookups - 1
+			return lookups - 1, nil
 		}))
 		assert.PanicsWithValue(t, "lookup failed", func() { s.Wait(t.Context(), "key") })
 		_, r, _ := s.Acquire(t.Context(), "key")
@@ -429,9 +429,9 @@ func TestSlotsWaitCanceledBeforeRelease(t *testing.T) {
 	for round := range 40 {
 		synctest.Test(t, func(t *testing.T) {
 			onLookup := func() {}
-			s := must(ratelimit.NewSlots(func(string) int {
+			s := must(ratelimit.NewSlots(func(context.Context, string) (int, error) {
 				onLookup()
-				return 1
+				return 1, nil
 			}))
 			releaseHolder := must(s.Wait(t.Context(), "key"))
 			ctx, cancel := context.WithCancel(t.Context())

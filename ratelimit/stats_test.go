@@ -53,10 +53,10 @@ func TestKeyedCountsEachDecisionOnce(t *testing.T) {
 
 func TestPlansCountDecisions(t *testing.T) {
 	plans := map[string]*ratelimit.Plan{"free": must(ratelimit.NewPlan(ratelimit.PerHour(2))), "own": must(ratelimit.NewPlan(ratelimit.Unlimited))}
-	p := must(ratelimit.NewPlans(func(key string) *ratelimit.Plan { return plans[key] }, ratelimit.WithStats()))
+	p := must(ratelimit.NewPlans(func(_ context.Context, key string) (*ratelimit.Plan, error) { return plans[key], nil }, ratelimit.WithStats()))
 	for _, key := range []string{"free", "free", "free", "own", "stranger"} {
 		p.Decide(t.Context(), key, 1)
-		p.Peek(key)
+		p.Peek(t.Context(), key)
 	}
 	s := p.Stats()
 	assert.Equal(t, ratelimit.Stats{Allowed: 3, Refused: 1, Keys: 1, Slots: s.Slots, Inserted: 1, Resized: s.Resized}, s)
@@ -98,7 +98,7 @@ func TestWaitCountsOnce(t *testing.T) {
 		check(t, must(ratelimit.NewKeyedMulti([]ratelimit.Limit{limit, ratelimit.PerDay(1000)}, ratelimit.WithStats())))
 		check(t, must(ratelimit.NewKeyed(ratelimit.PerSecond(10), ratelimit.WithAlgorithm(ratelimit.FixedWindow), ratelimit.WithStats())))
 
-		none := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return nil }, ratelimit.WithStats()))
+		none := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return nil, nil }, ratelimit.WithStats()))
 		assert.ErrorIs(t, ratelimit.Wait(t.Context(), none, "key", 1), ratelimit.ErrNoPlan)
 		assert.Zero(t, none.Stats().Refused)
 	})

@@ -110,6 +110,14 @@ type adjustableDecider struct {
 	set func(ratelimit.Limit)
 }
 
+// added returns the events that d gains when its burst grows by n. Only a larger plan adds them.
+func (d adjustableDecider) added(n int64) int64 {
+	if _, ok := d.Decider.(*ratelimit.Plans); ok {
+		return n
+	}
+	return 0
+}
+
 // forKeyedAndPlans runs test in a synctest bubble, once with a Keyed and once with a Plans.
 func forKeyedAndPlans(t *testing.T, limit ratelimit.Limit, test func(*testing.T, adjustableDecider), opts ...ratelimit.Option) {
 	t.Run("Keyed", func(t *testing.T) {
@@ -123,7 +131,7 @@ func forKeyedAndPlans(t *testing.T, limit ratelimit.Limit, test func(*testing.T,
 			var current atomic.Pointer[ratelimit.Plan]
 			set := func(l ratelimit.Limit) { current.Store(plan(t, l)) }
 			set(limit)
-			test(t, adjustableDecider{must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return current.Load() }, opts...)), set})
+			test(t, adjustableDecider{must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current.Load(), nil }, opts...)), set})
 		})
 	})
 }
@@ -163,7 +171,7 @@ func TestWaitAfterLimitChange(t *testing.T) {
 	forKeyedAndPlans(t, ratelimit.PerMinute(1), func(t *testing.T, d adjustableDecider) {
 		allowedIn := startWorkers(t, d.Decider)
 		assert.EqualValues(t, 1, allowedIn(10500*time.Millisecond))
-		d.set(ratelimit.PerSecond(10))
+		d.set(ratelimit.PerSecond(10).WithBurst(1))
 		assert.InDelta(t, 598, allowedIn(time.Minute), 4)
 		d.set(ratelimit.PerMinute(1))
 		assert.InDelta(t, 1, allowedIn(time.Minute), 1)
@@ -177,7 +185,7 @@ func TestWaitAfterLimitChangeInStore(t *testing.T) {
 		allowedIn := startWorkers(t, &storeClient{store: d, latency: time.Millisecond})
 		assert.EqualValues(t, 1, allowedIn(10500*time.Millisecond))
 		d.set(ratelimit.PerSecond(10))
-		assert.InDelta(t, 595, allowedIn(time.Minute), 6)
+		assert.InDelta(t, 595+d.added(9), allowedIn(time.Minute), 6)
 	})
 }
 
@@ -374,6 +382,9 @@ func TestWaitAfterRaise(t *testing.T) {
 					ctx, cancel = context.WithTimeout(ctx, c.timeout)
 					defer cancel()
 				}
+				if c.want == ratelimit.ErrWaitTooLong {
+					must(d.Decide(ctx, "key", d.added(990)))
+				}
 				assert.ErrorIs(t, ratelimit.Wait(ctx, d.Decider, "key", c.n), c.want)
 			})
 		})
@@ -385,6 +396,7 @@ func TestWaitAfterRaiseInStore(t *testing.T) {
 		store := &storeClient{store: d}
 		startWaiter(t, store)
 		d.set(ratelimit.PerMinute(1000))
+		must(d.Decide(t.Context(), "key", d.added(990)))
 		took := elapsed(func() { assert.NoError(t, ratelimit.Wait(t.Context(), store, "key", 100)) })
 		assert.InDelta(t, 6.1, took.Seconds(), 0.2)
 	})
@@ -437,7 +449,7 @@ func TestWaitWithRefundedEstimates(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tokenPlan := plan(t, ratelimit.PerMinute(100_000))
-			tokens := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return tokenPlan }))
+			tokens := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return tokenPlan, nil }))
 			d := wrap(tokens)
 			start := time.Now()
 			var begun atomic.Int64
@@ -466,7 +478,7 @@ func TestWaitWithEstimatesUnderOverload(t *testing.T) {
 	const capacity, minutes = 100_000 / 400, 10 // capacity is in jobs per minute
 	synctest.Test(t, func(t *testing.T) {
 		tokenPlan := plan(t, ratelimit.PerMinute(100_000))
-		tokens := must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return tokenPlan }))
+		tokens := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return tokenPlan, nil }))
 		var inTime atomic.Int64
 		var jobs sync.WaitGroup
 		for range 4 * capacity * minutes {

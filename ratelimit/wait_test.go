@@ -208,3 +208,56 @@ func TestKeyedWait(t *testing.T) {
 		assert.EqualValues(t, 2, key.PeekAt(now).Remaining)
 	})
 }
+
+// keyedWaits returns every way to wait for one event for "key".
+func keyedWaits(k *ratelimit.Keyed) []func(context.Context) error {
+	return []func(context.Context) error{
+		k.KeyString("key").Wait,
+		func(ctx context.Context) error { return k.WaitString(ctx, "key", 1) },
+		func(ctx context.Context) error { return k.Wait(ctx, []byte("key"), 1) },
+		func(ctx context.Context) error { return ratelimit.Wait(ctx, k, "key", 1) },
+	}
+}
+
+func TestKeyedWaitFollowsRaisedLimit(t *testing.T) {
+	for i := range 4 {
+		synctest.Test(t, func(t *testing.T) {
+			k := must(ratelimit.NewKeyed(ratelimit.PerMinute(1)))
+			start := time.Now()
+			var waiters sync.WaitGroup
+			for range 11 {
+				waiters.Go(func() { assert.NoError(t, keyedWaits(k)[i](t.Context())) })
+			}
+			synctest.Wait()
+			require.NoError(t, k.SetLimit(ratelimit.PerSecond(10)))
+			waiters.Wait()
+			assert.LessOrEqual(t, time.Since(start), 2*time.Second, "method %d", i)
+		})
+	}
+}
+
+// All of a key's waiters are in one queue, so each is served in turn or fails immediately.
+func TestKeyedWaitsShareQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := must(ratelimit.NewKeyed(ratelimit.PerSecond(1)))
+		require.True(t, k.AllowString("key"))
+		ctx, cancel := context.WithTimeout(t.Context(), 10500*time.Millisecond)
+		defer cancel()
+		var waiters sync.WaitGroup
+		for i := range 20 {
+			waiters.Go(func() {
+				start := time.Now()
+				err := keyedWaits(k)[i%4](ctx)
+				if i < 10 {
+					assert.NoError(t, err, "waiter %d", i)
+					assert.InDelta(t, i+1, time.Since(start).Seconds(), 0.001, "waiter %d", i)
+				} else {
+					assert.ErrorIs(t, err, ratelimit.ErrWaitTooLong, "waiter %d", i)
+					assert.Zero(t, time.Since(start), "waiter %d", i)
+				}
+			})
+			synctest.Wait()
+		}
+		waiters.Wait()
+	})
+}

@@ -13,7 +13,7 @@ import (
 type waiter func(ctx context.Context, key string, work func())
 
 func newSlotsWaiter() waiter {
-	slots := bar.Must(ratelimit.NewSlots(func(string) int { return slotsPerKey }))
+	slots := bar.Must(ratelimit.NewSlots(func(context.Context, string) (int, error) { return slotsPerKey, nil }))
 	return func(ctx context.Context, key string, work func()) {
 		release, err := slots.Wait(ctx, key)
 		bar.Check(err)

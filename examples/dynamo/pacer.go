@@ -28,7 +28,7 @@ func newPacedClient(ctx context.Context, c *Cluster, route client.Route) (*clien
 	if err != nil {
 		return nil, err
 	}
-	inFlight, err := ratelimit.NewSlots(func(string) int { return int(half) })
+	inFlight, err := ratelimit.NewSlots(func(context.Context, string) (int, error) { return int(half), nil })
 	if err != nil {
 		return nil, err
 	}

@@ -25,8 +25,12 @@ func (s *service) grpcServer() (*grpc.Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	keyByMetadata := grpclimit.KeyByMetadata("api-key")
 	customers, err := grpclimit.New(s.limiter,
-		grpclimit.WithKey(grpclimit.KeyByMetadata("api-key")),
+		grpclimit.WithKey(func(ctx context.Context, method string) (string, error) {
+			apiKey, err := keyByMetadata(ctx, method)
+			return digest(apiKey), err
+		}),
 		grpclimit.WithKeyCode(codes.Unauthenticated),
 		grpclimit.WithRefunds(),
 		grpclimit.WithObserver(func(_ context.Context, _ string, r ratelimit.Result, err error) {

@@ -14,6 +14,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
+var keyByHeader = httplimit.KeyByHeader("API-Key")
+
+// keyByDigest keys a request by the digest of its API key.
+func keyByDigest(r *http.Request) (string, error) {
+	apiKey, err := keyByHeader(r)
+	return digest(apiKey), err
+}
+
 // httpServer limits invalid API keys by IP address, and then customers by plan.
 func (s *service) httpServer() (*http.Server, error) {
 	invalidKeys, err := httplimit.New(s.invalidKeys,
@@ -24,7 +32,7 @@ func (s *service) httpServer() (*http.Server, error) {
 		return nil, err
 	}
 	customers, err := httplimit.New(s.limiter,
-		httplimit.WithKey(httplimit.KeyByHeader("API-Key")),
+		httplimit.WithKey(keyByDigest),
 		httplimit.WithKeyStatus(http.StatusUnauthorized), // a key without a plan is invalid
 		httplimit.WithErrorHandler(writeLimiterError),
 		httplimit.WithObserver(func(_ *http.Request, r ratelimit.Result, err error) { s.metrics.recordDecision("http", r, err) }))

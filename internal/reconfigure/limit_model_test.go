@@ -69,7 +69,7 @@ func quotaAsLimit(c config) ratelimit.Limit {
 // Exception (redislimit.WithAlgorithm, redislimit.WithPrefix and ratelimit.Quotas): buckets, windows,
 // rolling windows and each period's quotas can count separately, so a key can use both during a switch.
 func policyOf(c config) *policy {
-	p := &policy{limits: limitsOf(c), lease: int64(c.number("WithLease")), isPlan: c["constructor"] == "NewPlans"}
+	p := &policy{limits: limitsOf(c), lease: int64(c.number("WithLease"))}
 	switch {
 	case c["constructor"] == "NewQuotas":
 		p.limits = []ratelimit.Limit{quotaAsLimit(c)}

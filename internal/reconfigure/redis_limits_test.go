@@ -1,6 +1,7 @@
 package reconfigure
 
 import (
+	"context"
 	"io"
 	"testing"
 	"time"
@@ -34,7 +35,7 @@ func (m *redisLimitModel) start(c config) (_ process, err error) {
 	p := &redisLimitProcess{redisLimitModel: m, policy: m.addPolicy(c)}
 	client := m.server.newClient()
 	limits := limitsOf(c)
-	opts := options[redislimit.Option](redisLimitSettings, c)
+	opts := append(options[redislimit.Option](redisLimitSettings, c), redislimit.WithPrefix("limit:"))
 	switch c["constructor"] {
 	case "New":
 		p.limiter, err = redislimit.New(client, limits[0], opts...)
@@ -42,11 +43,11 @@ func (m *redisLimitModel) start(c config) (_ process, err error) {
 		p.limiter, err = redislimit.NewMulti(client, limits, opts...)
 	case "NewPlans":
 		plan := must(redislimit.NewPlan(limits...))
-		p.limiter, err = redislimit.NewPlans(client, func(string) *redislimit.Plan { return plan }, opts...)
+		p.limiter, err = redislimit.NewPlans(client, func(context.Context, string) (*redislimit.Plan, error) { return plan, nil }, opts...)
 	case "NewRolling":
 		p.limiter, err = redislimit.NewRolling(client, limits, opts...)
 	case "NewQuotas":
-		p.limiter, err = redislimit.NewQuotas(client, func(string) ratelimit.Quota { return quotaOf(c) }, opts...)
+		p.limiter, err = redislimit.NewQuotas(client, func(context.Context, string) (ratelimit.Quota, error) { return quotaOf(c), nil }, opts...)
 	}
 	return p, err
 }

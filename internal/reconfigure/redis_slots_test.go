@@ -2,6 +2,7 @@ package reconfigure
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -38,8 +39,8 @@ func newSlotsModel(r *rollout) model {
 
 func (m *slotsModel) start(c config) (_ process, err error) {
 	p := &slotsProcess{slotsModel: m, config: c, client: m.server.newClient()}
-	size := func(string) int { return c.number("size") }
-	p.slots, err = redislimit.NewSlots(p.client, size, options[redislimit.Option](redisSlotSettings, c)...)
+	size := func(context.Context, string) (int, error) { return c.number("size"), nil }
+	p.slots, err = redislimit.NewSlots(p.client, size, append(options[redislimit.Option](redisSlotSettings, c), redislimit.WithPrefix("limit:"))...)
 	return p, err
 }
 

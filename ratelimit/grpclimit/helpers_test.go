@@ -44,11 +44,11 @@ func keyed(limit ratelimit.Limit) *ratelimit.Keyed { return must(ratelimit.NewKe
 // "stranger" has the given limit.
 func plans(limit ratelimit.Limit) *ratelimit.Plans {
 	plan := must(ratelimit.NewPlan(limit))
-	return must(ratelimit.NewPlans(func(key string) *ratelimit.Plan {
+	return must(ratelimit.NewPlans(func(_ context.Context, key string) (*ratelimit.Plan, error) {
 		if key == "stranger" {
-			return nil
+			return nil, nil
 		}
-		return plan
+		return plan, nil
 	}))
 }
 

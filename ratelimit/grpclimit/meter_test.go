@@ -23,10 +23,14 @@ import (
 
 var byAccount = grpclimit.WithKey(grpclimit.KeyByMetadata("account"))
 
-func slots(n int) *ratelimit.Slots { return must(ratelimit.NewSlots(func(string) int { return n })) }
+func slots(n int) *ratelimit.Slots {
+	return must(ratelimit.NewSlots(func(context.Context, string) (int, error) { return n, nil }))
+}
 
 func monthly(amount int64) *ratelimit.Quotas {
-	return must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Monthly(amount, 1, time.UTC) }))
+	return must(ratelimit.NewQuotas(func(context.Context, string) (ratelimit.Quota, error) {
+		return ratelimit.Monthly(amount, 1, time.UTC), nil
+	}))
 }
 
 func remaining(d ratelimit.Decider, key string) int64 {

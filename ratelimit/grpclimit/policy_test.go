@@ -10,7 +10,9 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/grpclimit"
 	"github.com/stretchr/testify/assert"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // failingCharger is a Charger whose Decide method always fails with an error that wraps err.
@@ -52,4 +54,28 @@ func TestAllowedResultWithError(t *testing.T) {
 		limit := must(grpclimit.New(stubDecider{Result: ratelimit.Result{Allowed: true}, err: errors.New("down")}))
 		assert.Equal(t, codes.Unavailable, inMemoryServer(t, limit).dial(t).call(t.Context(), get, 1).code)
 	})
+}
+
+// A call makes one lookup, whether it is refunded or rejected, and a failed lookup never fails open.
+func TestOneLookupPerCall(t *testing.T) {
+	plan := must(ratelimit.NewPlan(ratelimit.PerHour(1)))
+	lookups := 0
+	var failure error
+	limit := must(grpclimit.New(must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) {
+		lookups++
+		return plan, failure
+	})), grpclimit.WithRefunds(), grpclimit.WithFailOpen(), grpclimit.WithKey(func(context.Context, string) (string, error) { return "ann", nil })))
+	for i, want := range []codes.Code{codes.OK, codes.OK, codes.ResourceExhausted, codes.Unavailable} {
+		if want == codes.Unavailable {
+			failure = errors.New("the database is down")
+		}
+		_, err := limit.UnaryServer(t.Context(), nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
+			if i == 0 {
+				return nil, grpclimit.Refund(ctx)
+			}
+			return nil, nil
+		})
+		assert.Equal(t, want, status.Code(err), "call %d", i)
+		assert.Equal(t, i+1, lookups, "call %d", i)
+	}
 }

@@ -29,14 +29,14 @@ type rejection struct {
 }
 
 // exceeded returns the rejection for n events that exceed the key's limit in g.
-func exceeded(g *gate.Gate, key string, n int64, result ratelimit.Result) *rejection {
+func exceeded(ctx context.Context, g *gate.Gate, key string, n int64, result ratelimit.Result) *rejection {
 	if g.UsedUp(result) {
 		return quotaExhausted(result.ResetAfter)
 	}
 	r := retryLater(codes.ResourceExhausted, "rate limit exceeded", max(result.RetryAfter, 1))
 	r.gate = g
 	r.key = key
-	r.step = g.Step(key, n, result)
+	r.step = g.Step(ctx, key, n, result)
 	return r
 }
 

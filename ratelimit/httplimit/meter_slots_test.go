@@ -21,7 +21,7 @@ import (
 func TestConcurrencyHeadroomForSlots(t *testing.T) {
 	rejected := func(concurrency int) (n int) {
 		synctest.Test(t, func(t *testing.T) {
-			slots, err := ratelimit.NewSlots(func(string) int { return 8 })
+			slots, err := ratelimit.NewSlots(func(context.Context, string) (int, error) { return 8, nil })
 			require.NoError(t, err)
 			h := middleware(t, keyed(t, ratelimit.Unlimited), httplimit.WithSlots(slots), httplimit.WithConcurrency(concurrency),
 				httplimit.WithKey(func(r *http.Request) (string, error) { return r.URL.Path, nil }),
@@ -57,7 +57,7 @@ func TestConcurrencyHeadroomForSlots(t *testing.T) {
 func TestSlotsSharedWithWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const requestTime = 20 * time.Millisecond
-		slots, err := ratelimit.NewSlots(func(string) int { return 1 })
+		slots, err := ratelimit.NewSlots(func(context.Context, string) (int, error) { return 1, nil })
 		require.NoError(t, err)
 		h := middleware(t, keyed(t, ratelimit.Unlimited), httplimit.WithSlots(slots),
 			httplimit.WithKey(func(*http.Request) (string, error) { return "alice", nil }),

@@ -61,16 +61,16 @@ func newMeteredService(t *testing.T) *meteredService {
 	m.amount.Store(50_000)
 	m.slots.Store(2)
 	var err error
-	m.month, err = ratelimit.NewQuotas(func(key string) ratelimit.Quota {
+	m.month, err = ratelimit.NewQuotas(func(_ context.Context, key string) (ratelimit.Quota, error) {
 		if key == "stranger" {
-			return ratelimit.Quota{}
+			return ratelimit.Quota{}, nil
 		}
-		return ratelimit.Monthly(m.amount.Load(), 1, time.UTC)
+		return ratelimit.Monthly(m.amount.Load(), 1, time.UTC), nil
 	})
 	require.NoError(t, err)
-	m.streams, err = ratelimit.NewSlots(func(string) int {
+	m.streams, err = ratelimit.NewSlots(func(context.Context, string) (int, error) {
 		m.acquires.Add(1)
-		return int(m.slots.Load())
+		return int(m.slots.Load()), nil
 	})
 	require.NoError(t, err)
 	return m

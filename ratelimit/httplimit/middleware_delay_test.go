@@ -289,7 +289,7 @@ func TestSlotsWaitWithHTTP2Uploads(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				slots, err := ratelimit.NewSlots(func(string) int { return 2 })
+				slots, err := ratelimit.NewSlots(func(context.Context, string) (int, error) { return 2, nil })
 				require.NoError(t, err)
 				handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 					release, err := slots.Wait(r.Context(), "alice")

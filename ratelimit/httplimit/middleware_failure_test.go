@@ -184,7 +184,9 @@ func TestFailOpenOnlyOnOutage(t *testing.T) {
 }
 
 func TestUnsetBillingDayDoesNotFailOpen(t *testing.T) {
-	month, err := ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Monthly(1000, 0, time.UTC) })
+	month, err := ratelimit.NewQuotas(func(context.Context, string) (ratelimit.Quota, error) {
+		return ratelimit.Monthly(1000, 0, time.UTC), nil
+	})
 	require.NoError(t, err)
 	var observed error
 	observer := httplimit.WithObserver(func(_ *http.Request, _ ratelimit.Result, err error) { observed = err })

@@ -332,7 +332,7 @@ func TestServe(t *testing.T) {
 // Shadow mode serves the request on any error, so that a dry run cannot cause an outage. The
 // observer still receives the error.
 func TestShadowNeverRejects(t *testing.T) {
-	noPlans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return nil })
+	noPlans, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return nil, nil })
 	require.NoError(t, err)
 	one := keyed(t, ratelimit.PerHour(1))
 	for want, c := range map[string]struct {
@@ -361,7 +361,7 @@ func TestZeroCostRequestDuringOutage(t *testing.T) {
 }
 
 func TestSoftLimitWithSuspendedKey(t *testing.T) {
-	noQuota, err := ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Monthly(0, 1, time.UTC) })
+	noQuota, err := ratelimit.NewQuotas(func(context.Context, string) (ratelimit.Quota, error) { return ratelimit.Monthly(0, 1, time.UTC), nil })
 	require.NoError(t, err)
 	soft := httplimit.WithSoft(ratelimit.PerHour(10))
 	cost := httplimit.WithCost(func(*http.Request) int64 { return 2 })

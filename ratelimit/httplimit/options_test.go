@@ -1,6 +1,7 @@
 package httplimit_test
 
 import (
+	"context"
 	"net/http"
 	"testing"
 	"time"
@@ -43,7 +44,7 @@ func TestBadOptions(t *testing.T) {
 func TestWithPolicyWithoutNames(t *testing.T) {
 	plan, err := ratelimit.NewPlan(ratelimit.PerSecond(1))
 	require.NoError(t, err)
-	plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+	plans, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return plan, nil })
 	require.NoError(t, err)
 	_, err = httplimit.New(plans, httplimit.WithPolicy([]string{}...))
 	require.NoError(t, err)

@@ -41,7 +41,7 @@ func (w hookedWriter) WriteHeader(status int) {
 }
 
 func withOneSlot(t *testing.T) httplimit.Option {
-	slots, err := ratelimit.NewSlots(func(string) int { return 1 })
+	slots, err := ratelimit.NewSlots(func(context.Context, string) (int, error) { return 1, nil })
 	require.NoError(t, err)
 	return httplimit.WithSlots(slots)
 }

@@ -1,6 +1,7 @@
 package httplimit
 
 import (
+	"context"
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
@@ -10,12 +11,12 @@ import (
 // limiter gives all of a key's clients the same RetryAfter, and many clients add no backoff or
 // jitter to it. To keep them from retrying in lockstep, retrySeconds staggers them up to
 // maxRetryAfter. See gate/spread.go for the rules.
-func (p *policy) retrySeconds(key string, n int64, result ratelimit.Result) int64 {
+func (p *policy) retrySeconds(ctx context.Context, key string, n int64, result ratelimit.Result) int64 {
 	exact := max(1, seconds(result.RetryAfter))
 	if result.RetryAfter >= maxRetryAfter || result.Limit < 1 {
 		return exact
 	}
-	step := p.gate.Step(key, n, result)
+	step := p.gate.Step(ctx, key, n, result)
 	if step >= time.Second {
 		return p.slowRetrySeconds(key, step, result.RetryAfter)
 	}

@@ -174,7 +174,9 @@ func usageWithClumps(t *testing.T, api limitedAPI, callers int, opts ...httplimi
 
 func TestPacingWithMonthlyQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // fake time starts on January 1
-		month, err := ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Monthly(100_000, 1, time.UTC) })
+		month, err := ratelimit.NewQuotas(func(context.Context, string) (ratelimit.Quota, error) {
+			return ratelimit.Monthly(100_000, 1, time.UTC), nil
+		})
 		require.NoError(t, err)
 		h := middleware(t, month, httplimit.WithKey(func(*http.Request) (string, error) { return "key", nil })).Handler(&recordingHandler{})
 		time.Sleep(13 * 24 * time.Hour)

@@ -425,7 +425,7 @@ func TestStartWithHungNode(t *testing.T) {
 			options.Addrs = append(options.Addrs, n.addr)
 		}
 		client := redis.NewClusterClient(&options)
-		l := must[*redislimit.Limiter](t)(redislimit.New(client, ratelimit.PerHour(1000), redislimit.WithTimeout(10*time.Second)))
+		l := must[*redislimit.Limiter](t)(redislimit.New(client, ratelimit.PerHour(1000), testPrefix, redislimit.WithTimeout(10*time.Second)))
 		if i%4 < 2 {
 			_ = must[[]ratelimit.Result](t)(l.DecideBatch(ctx, []redislimit.Request{{Key: keys[1], N: 1}, {Key: keys[2], N: 1}}))
 		}

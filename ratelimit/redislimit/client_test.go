@@ -1,9 +1,12 @@
 package redislimit
 
 import (
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/alicebob/miniredis/v2"
+	"github.com/distkit/distkit/ratelimit"
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 )
@@ -40,4 +43,48 @@ func TestHonorsDeadlinesWithNegativeTimeouts(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestWrappedClientThatRetries(t *testing.T) {
+	type client struct{ *redis.Client }
+	type ring struct{ *redis.Ring }
+	for maxRetries, rejected := range map[int]bool{0: true, 2: true, -1: false} {
+		c, r := redis.NewClient(&redis.Options{MaxRetries: maxRetries}), redis.NewRing(&redis.RingOptions{MaxRetries: maxRetries})
+		assert.NoError(t, errors.Join(checkClient(c), checkClient(r)))
+		for _, wrapper := range []redis.Scripter{client{c}, ring{r}} {
+			if err := checkClient(wrapper); rejected {
+				assert.ErrorContains(t, err, "set MaxRetries to -1", "%T, %d", wrapper, maxRetries)
+			} else {
+				assert.NoError(t, err, "%T", wrapper)
+			}
+		}
+		assert.NoError(t, errors.Join(c.Close(), r.Close()))
+	}
+}
+
+// The limiter must not read the program's map, which the program may change for SetAddrs.
+func TestRingAddressesAreCopied(t *testing.T) {
+	addrs := map[string]string{"a": miniredis.RunT(t).Addr()}
+	r := redis.NewRing(&redis.RingOptions{Addrs: addrs})
+	defer r.Close()
+	shards := newRingShards(r)
+	addrs["b"] = addrs["a"]
+	assert.NotContains(t, shards.addrs, "b")
+}
+
+// A cluster client sends a key whose slot has no node to a random node, which is healthy.
+func TestUnservedSlotKeepsBreakerClosed(t *testing.T) {
+	l, m := newMemoryLimiter(t, ratelimit.PerHour(5))
+	m.keyErr = func(key string) error {
+		if key == "ratelimit:lost" {
+			return errors.New("CLUSTERDOWN Hash slot not served")
+		}
+		return nil
+	}
+	for range 10 {
+		_, err := l.Decide(ctx, "lost", 1)
+		assert.ErrorIs(t, err, ErrUnavailable)
+	}
+	_, err := l.Decide(ctx, "served", 1)
+	assert.NoError(t, err)
 }

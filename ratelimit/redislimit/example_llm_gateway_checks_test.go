@@ -168,7 +168,7 @@ func (g *gatewayFixture) complete(secret, model string, streams bool) (status in
 // previous call.
 func (g *gatewayFixture) meter(prefix, name string) func() int64 {
 	quota := ratelimit.Monthly(5_000_000, 1, time.UTC)
-	month := must[*redislimit.Quotas](g.t)(redislimit.NewQuotas(g.store, func(string) ratelimit.Quota { return quota }, redislimit.WithPrefix(prefix)))
+	month := must[*redislimit.Quotas](g.t)(redislimit.NewQuotas(g.store, func(context.Context, string) (ratelimit.Quota, error) { return quota, nil }, redislimit.WithPrefix(prefix)))
 	left := int64(5_000_000)
 	return func() int64 {
 		synctest.Wait()
@@ -322,7 +322,9 @@ func TestDocumentedGatewayRejections(t *testing.T) {
 		assertRejected(http.StatusServiceUnavailable, "server_error")
 		require.NoError(t, g.store.Del(ctx, rate).Err())
 
-		quota := func(string) ratelimit.Quota { return ratelimit.Monthly(5_000_000, 1, time.UTC) }
+		quota := func(context.Context, string) (ratelimit.Quota, error) {
+			return ratelimit.Monthly(5_000_000, 1, time.UTC), nil
+		}
 		month := must[*redislimit.Quotas](t)(redislimit.NewQuotas(g.store, quota, redislimit.WithPrefix("org:month:")))
 		require.NoError(t, month.Charge(ctx, g.id+"acme", 5_000_000))
 		assertRejected(http.StatusTooManyRequests, "insufficient_quota")

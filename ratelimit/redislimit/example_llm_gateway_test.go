@@ -23,10 +23,12 @@ import (
 )
 
 func runGateway(listener net.Listener, client *redis.Client, accounts map[string]account, model upstream) error {
-	monthly := func(key string) ratelimit.Quota { return ratelimit.Monthly(5_000_000, 1, time.UTC) }
+	monthly := func(_ context.Context, key string) (ratelimit.Quota, error) {
+		return ratelimit.Monthly(5_000_000, 1, time.UTC), nil
+	}
 	requests, err1 := redislimit.New(client, ratelimit.PerMinute(60), redislimit.WithPrefix("api:requests:"))
 	tokens, err2 := redislimit.New(client, ratelimit.PerMinute(100_000), redislimit.WithPrefix("api:tokens:"))
-	streams, err3 := redislimit.NewSlots(client, func(key string) int { return 4 }, redislimit.WithPrefix("api:"))
+	streams, err3 := redislimit.NewSlots(client, func(_ context.Context, key string) (int, error) { return 4, nil }, redislimit.WithPrefix("api:"))
 	month, err4 := redislimit.NewQuotas(client, monthly, redislimit.WithPrefix("api:"))
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return err
@@ -224,14 +226,18 @@ var onDeny = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 })
 
 func runForOrganizations(listener net.Listener, client *redis.Client, accounts map[string]account, model upstream) error {
-	daily := func(org string) ratelimit.Quota { return ratelimit.Daily(1_000_000, time.UTC) }
-	monthly := func(org string) ratelimit.Quota { return ratelimit.Monthly(5_000_000, 1, time.UTC) }
+	daily := func(_ context.Context, org string) (ratelimit.Quota, error) {
+		return ratelimit.Daily(1_000_000, time.UTC), nil
+	}
+	monthly := func(_ context.Context, org string) (ratelimit.Quota, error) {
+		return ratelimit.Monthly(5_000_000, 1, time.UTC), nil
+	}
 	keyRate, err1 := redislimit.New(client, ratelimit.PerMinute(100), redislimit.WithPrefix("key:requests:"))
-	keySlots, err2 := redislimit.NewSlots(client, func(key string) int { return 4 }, redislimit.WithPrefix("key:"))
+	keySlots, err2 := redislimit.NewSlots(client, func(_ context.Context, key string) (int, error) { return 4, nil }, redislimit.WithPrefix("key:"))
 	input, err3 := redislimit.New(client, ratelimit.PerMinute(100_000), redislimit.WithPrefix("key:input:"))
 	output, err4 := redislimit.New(client, ratelimit.PerMinute(20_000), redislimit.WithPrefix("key:output:"))
 	orgRate, err5 := redislimit.New(client, ratelimit.PerMinute(600), redislimit.WithPrefix("org:requests:"))
-	orgSlots, err6 := redislimit.NewSlots(client, func(org string) int { return 16 }, redislimit.WithPrefix("org:"))
+	orgSlots, err6 := redislimit.NewSlots(client, func(_ context.Context, org string) (int, error) { return 16, nil }, redislimit.WithPrefix("org:"))
 	day, err7 := redislimit.NewQuotas(client, daily, redislimit.WithPrefix("org:day:"))
 	month, err8 := redislimit.NewQuotas(client, monthly, redislimit.WithPrefix("org:month:"))
 	if err := errors.Join(err1, err2, err3, err4, err5, err6, err7, err8); err != nil {

@@ -2,6 +2,7 @@ package redislimit_test
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
@@ -31,7 +32,9 @@ func Example_organizations() {
 	client := redis.NewClient(&redis.Options{Addr: store.Addr()})
 	defer client.Close()
 
-	quota := func(q ratelimit.Quota) func(string) ratelimit.Quota { return func(string) ratelimit.Quota { return q } }
+	quota := func(q ratelimit.Quota) func(context.Context, string) (ratelimit.Quota, error) {
+		return func(context.Context, string) (ratelimit.Quota, error) { return q, nil }
+	}
 	day, err1 := redislimit.NewQuotas(client, quota(ratelimit.Daily(200_000, time.UTC)), redislimit.WithPrefix("org:day:"))
 	month, err2 := redislimit.NewQuotas(client, quota(ratelimit.Monthly(5_000_000, 1, time.UTC)), redislimit.WithPrefix("org:month:"))
 	requests, err3 := redislimit.New(client, ratelimit.PerHour(2), redislimit.WithPrefix("key:requests:"))
@@ -40,6 +43,10 @@ func Example_organizations() {
 	noRate, err6 := ratelimit.NewKeyed(ratelimit.Unlimited)
 	check(err1, err2, err3, err4, err5, err6)
 
+	// Keys are stored in Redis as they are, so never use the credential itself.
+	byDigest := func(r *http.Request) (string, error) {
+		return fmt.Sprintf("%x", sha256.Sum256([]byte(r.Header.Get("API-Key")))), nil
+	}
 	orgOf := func(*http.Request) (string, error) { return "acme", nil }
 	promptTokens := func(*http.Request) int64 { return 9000 }
 	maxOutput := func(*http.Request) int64 { return 4096 }
@@ -59,7 +66,7 @@ func Example_organizations() {
 
 	org, err1 := httplimit.New(noRate, httplimit.WithKey(orgOf), httplimit.WithOnDeny(onDeny),
 		httplimit.WithMeter(bothTokens, day, month))
-	key, err2 := httplimit.New(requests, httplimit.WithKey(httplimit.KeyByHeader("API-Key")), httplimit.WithOnDeny(onDeny),
+	key, err2 := httplimit.New(requests, httplimit.WithKey(byDigest), httplimit.WithOnDeny(onDeny),
 		httplimit.WithMeter(promptTokens, input), httplimit.WithMeter(maxOutput, output))
 	check(err1, err2)
 	// The per-key middleware runs first, so requests it rejects cost the organization nothing.
@@ -82,7 +89,9 @@ func Example_organizations() {
 
 	usage, err := month.Decide(context.Background(), "acme", 0)
 	check(err)
-	_, reset := month.QuotaOf("acme").Period(time.Now())
+	monthly, err := month.QuotaOf(context.Background(), "acme")
+	check(err)
+	_, reset := monthly.Period(time.Now())
 	fmt.Printf("%d of %d used; resets on day %d\n", usage.Limit-usage.Remaining, usage.Limit, reset.Day())
 	// Output:
 	// 429 {"error": {"message": "Too Many Requests", "type": "rate_limit_exceeded", "code": "rate_limit_exceeded"}}

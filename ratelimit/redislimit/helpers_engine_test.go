@@ -124,9 +124,12 @@ func newMemoryLimiter(t *testing.T, limit ratelimit.Limit, opts ...Option) (*Lim
 // limiterOn returns a new limiter backed by m.
 func limiterOn(t *testing.T, m *memoryEngine, opts ...Option) *Limiter {
 	t.Helper()
-	l, err := newLimiter(m, pipeline.Client{}, m.rules.limits, nil, opts)
+	l, err := newLimiter(m, pipeline.Client{}, m.rules.limits, nil, append([]Option{testPrefix}, opts...))
 	require.NoError(t, err)
 	return l
 }
 
 var ctx = context.Background()
+
+// testPrefix is for tests that have a store to themselves.
+var testPrefix = WithPrefix("ratelimit:")

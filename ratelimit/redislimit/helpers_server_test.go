@@ -175,6 +175,14 @@ func scaleDown(t *testing.T, n int) int {
 // longTimeout is long enough not to expire even on a very busy machine.
 var longTimeout = redislimit.WithTimeout(time.Minute)
 
+// testPrefix is for tests that have a server to themselves, or that set another prefix after it.
+var testPrefix = redislimit.WithPrefix("ratelimit:")
+
+// prefixed returns opts after testPrefix.
+func prefixed(opts []redislimit.Option) []redislimit.Option {
+	return append([]redislimit.Option{testPrefix}, opts...)
+}
+
 func eventually(t *testing.T, condition func() bool) {
 	t.Helper()
 	require.Eventually(t, condition, time.Minute, 50*time.Millisecond)
@@ -245,7 +253,7 @@ var modes = map[string][]redislimit.Option{
 // newLimiter returns a limiter that uses longTimeout unless opts override it.
 func newLimiter(t testing.TB, c redis.Scripter, limit ratelimit.Limit, opts ...redislimit.Option) *redislimit.Limiter {
 	t.Helper()
-	l := must[*redislimit.Limiter](t)(redislimit.New(c, limit, append([]redislimit.Option{longTimeout}, opts...)...))
+	l := must[*redislimit.Limiter](t)(redislimit.New(c, limit, append([]redislimit.Option{testPrefix, longTimeout}, opts...)...))
 	t.Cleanup(func() { assert.NoError(t, l.Close()) })
 	return l
 }

@@ -2,6 +2,7 @@ package redislimit_test
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -33,7 +34,7 @@ func (l *lockout) login(t *testing.T, correct bool) ratelimit.Result {
 func (l *lockout) loginContext(ctx context.Context, t *testing.T, correct bool) ratelimit.Result {
 	ctx = context.WithoutCancel(ctx)
 	attempt, err := l.attempts.Decide(ctx, "ann", 1)
-	if !assert.NoError(t, err) || !attempt.Allowed {
+	if !errors.Is(err, ratelimit.ErrDegraded) && !assert.NoError(t, err) || !attempt.Allowed {
 		return attempt
 	}
 	l.checked.Add(1)
@@ -43,7 +44,9 @@ func (l *lockout) loginContext(ctx context.Context, t *testing.T, correct bool) 
 	if correct {
 		assert.NoError(t, l.attempts.Refund(ctx, "ann", 1))
 	} else if attempt.Remaining == 0 {
-		assert.NoError(t, l.attempts.Charge(ctx, "ann", 1))
+		if err := l.attempts.Charge(ctx, "ann", 1); !errors.Is(err, ratelimit.ErrDegraded) {
+			assert.NoError(t, err)
+		}
 	}
 	return attempt
 }
@@ -138,4 +141,20 @@ func TestLockoutGuessesPerDay(t *testing.T) {
 			assert.Equal(t, want, l.checked.Load(), "with %d spare attempts", spare)
 		})
 	}
+}
+
+// With a fallback, correct passwords keep working during an outage, and guesses are still limited.
+func TestLockoutDuringOutage(t *testing.T) {
+	inBubble(t, func(t *testing.T, s *bubbleStore) {
+		s.fault = unreachable
+		l := &lockout{attempts: newLimiter(t, s, lockoutLimit, redislimit.WithPrefix(s.prefix), redislimit.WithFallback(1))}
+		for range 10 {
+			assert.True(t, l.login(t, true).Allowed)
+		}
+		l.checked.Store(0)
+		for range 10 {
+			l.login(t, false)
+		}
+		assert.EqualValues(t, 5, l.checked.Load())
+	})
 }

@@ -21,18 +21,20 @@ func TestBadInput(t *testing.T) {
 	c, _ := connect(t)
 	limit := ratelimit.PerSecond(10)
 	for want, make := range map[string]func() (*redislimit.Limiter, error){
-		"client is nil, want a redis.Scripter": func() (*redislimit.Limiter, error) { return redislimit.New(nil, limit) },
-		"client is a nil *redis.Client":        func() (*redislimit.Limiter, error) { return redislimit.New((*redis.Client)(nil), limit) },
-		"limit: Events and Period are not set": func() (*redislimit.Limiter, error) { return redislimit.New(c, ratelimit.Limit{}) },
-		"number of limits is 0, want 1 to 16":  func() (*redislimit.Limiter, error) { return redislimit.NewMulti(c, nil) },
+		"client is nil, want a redis.Scripter": func() (*redislimit.Limiter, error) { return redislimit.New(nil, limit, testPrefix) },
+		"client is a nil *redis.Client":        func() (*redislimit.Limiter, error) { return redislimit.New((*redis.Client)(nil), limit, testPrefix) },
+		"limit: Events and Period are not set": func() (*redislimit.Limiter, error) { return redislimit.New(c, ratelimit.Limit{}, testPrefix) },
+		"number of limits is 0, want 1 to 16":  func() (*redislimit.Limiter, error) { return redislimit.NewMulti(c, nil, testPrefix) },
 		"fills within 71 years (limit 2 of 2)": func() (*redislimit.Limiter, error) {
-			return redislimit.NewMulti(c, []ratelimit.Limit{limit, ratelimit.PerDay(1).WithBurst(30_000)})
+			return redislimit.NewMulti(c, []ratelimit.Limit{limit, ratelimit.PerDay(1).WithBurst(30_000)}, testPrefix)
 		},
-		"events of": func() (*redislimit.Limiter, error) { return redislimit.New(c, ratelimit.PerSecond(1<<52)) },
+		"events of": func() (*redislimit.Limiter, error) { return redislimit.New(c, ratelimit.PerSecond(1<<52), testPrefix) },
 		"denominator of at most 2^51": func() (*redislimit.Limiter, error) {
-			return redislimit.New(c, ratelimit.Limit{Events: 1<<50 - 1, Period: 24*time.Hour - 1, Burst: 1 << 40})
+			return redislimit.New(c, ratelimit.Limit{Events: 1<<50 - 1, Period: 24*time.Hour - 1, Burst: 1 << 40}, testPrefix)
 		},
-		"option 1 of New is nil":               func() (*redislimit.Limiter, error) { return redislimit.New(c, limit, redislimit.WithFailOpen(), nil) },
+		"option 2 of New is nil": func() (*redislimit.Limiter, error) {
+			return redislimit.New(c, limit, testPrefix, redislimit.WithFailOpen(), nil)
+		},
 		"WithFailOpen and WithFallback":        newWithOptions(c, redislimit.WithFailOpen(), redislimit.WithFallback(0.5)),
 		"fallback share is 0,":                 newWithOptions(c, redislimit.WithFallback(0)),
 		"fallback share is 1.1,":               newWithOptions(c, redislimit.WithFallback(1.1)),
@@ -50,12 +52,14 @@ func TestBadInput(t *testing.T) {
 		assert.ErrorContains(t, err, want)
 		assert.Nil(t, l)
 	}
-	_, err := redislimit.New(c, ratelimit.Limit{Events: -1, Period: 1})
+	_, err := redislimit.New(c, ratelimit.Limit{Events: -1, Period: 1}, testPrefix)
 	assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
 }
 
 func newWithOptions(c redis.Scripter, opts ...redislimit.Option) func() (*redislimit.Limiter, error) {
-	return func() (*redislimit.Limiter, error) { return redislimit.New(c, ratelimit.PerSecond(10), opts...) }
+	return func() (*redislimit.Limiter, error) {
+		return redislimit.New(c, ratelimit.PerSecond(10), prefixed(opts)...)
+	}
 }
 
 // The cost may come from an untrusted client. A cost of 0 is always allowed, and one that is
@@ -149,7 +153,7 @@ func TestDecideMatchesKeyed(t *testing.T) {
 			})
 		}
 		opts := []redislimit.Option{redislimit.WithPrefix(fmt.Sprint(round, ":")), redislimit.WithoutDenyCache(), longTimeout}
-		ours := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, limits, opts...))
+		ours := must[*redislimit.Limiter](t)(redislimit.NewMulti(c, limits, prefixed(opts)...))
 		reference := must[*ratelimit.Keyed](t)(ratelimit.NewKeyedMulti(limits))
 		require.Equal(t, reference.Limits(), ours.Limits())
 		for range 20 {

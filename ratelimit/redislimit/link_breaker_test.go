@@ -141,7 +141,7 @@ func TestSlowStoreUnderTraffic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, err := newRules([]ratelimit.Limit{ratelimit.PerSecond(1000)}, ratelimit.TokenBucket)
 		require.NoError(t, err)
-		l, err := newLimiter(slowEngine{300 * time.Millisecond}, pipeline.Client{}, rules.limits, nil, []Option{WithoutDenyCache()})
+		l, err := newLimiter(slowEngine{300 * time.Millisecond}, pipeline.Client{}, rules.limits, nil, []Option{testPrefix, WithoutDenyCache()})
 		require.NoError(t, err)
 		var wg sync.WaitGroup
 		for i := range 200 {
@@ -166,7 +166,7 @@ func TestUnreachableStore(t *testing.T) {
 			}
 			return nil, context.DeadlineExceeded
 		}})
-		l, err := New(c, ratelimit.PerSecond(1000), WithTimeout(50*time.Millisecond))
+		l, err := New(c, ratelimit.PerSecond(1000), testPrefix, WithTimeout(50*time.Millisecond))
 		require.NoError(t, err)
 		start := time.Now()
 		_, err = l.Decide(context.Background(), "a", 1)
@@ -193,7 +193,7 @@ func TestRoundTripContextTimeout(t *testing.T) {
 		rules, err := newRules([]ratelimit.Limit{ratelimit.PerSecond(1000)}, ratelimit.TokenBucket)
 		require.NoError(t, err)
 		store := make(hangingEngine, 1)
-		l, err := newLimiter(store, pipeline.Client{}, rules.limits, nil, []Option{WithTimeout(50 * time.Millisecond)})
+		l, err := newLimiter(store, pipeline.Client{}, rules.limits, nil, []Option{testPrefix, WithTimeout(50 * time.Millisecond)})
 		require.NoError(t, err)
 		for range 2 {
 			start := time.Now()

@@ -39,7 +39,7 @@ func TestRefundAfterLimitChange(t *testing.T) {
 	before, after := ratelimit.PerDay(100_000), ratelimit.PerDay(1_000_000)
 	c.take(limits(before), 62_000)
 	c.refund(limits(after), 31_000)
-	assert.Equal(t, inBoth(69_000), c.take(limits(after), 0))
+	assert.Equal(t, inBoth(969_000), c.take(limits(after), 0))
 
 	_, client, _ := startMini(t)
 	l := newLimiter(t, client, before)

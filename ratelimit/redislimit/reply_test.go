@@ -32,7 +32,7 @@ func TestMalformedReplies(t *testing.T) {
 		{[]ratelimit.Limit{ratelimit.PerHour(6)}, 2*maxSpan + clockJumpTolerance + 1, nil, "want usage"},
 		{one, nil, errors.New("refused"), "refused"},
 	} {
-		l, err := NewMulti(cannedStore{reply: test.reply, err: test.err}, test.limits)
+		l, err := NewMulti(cannedStore{reply: test.reply, err: test.err}, test.limits, testPrefix)
 		require.NoError(t, err)
 		r, err := l.Decide(ctx, "alice", 1)
 		assert.ErrorIs(t, err, ErrUnavailable)
@@ -44,7 +44,7 @@ func TestMalformedReplies(t *testing.T) {
 // A window's reply holds two counts and the milliseconds until the window ends.
 func TestWindowReplyOutOfRange(t *testing.T) {
 	for _, reply := range [][]any{{-1, 0, 1}, {0, -1, 1}, {0, 0, 0}, {0, 0, 60_001}} {
-		l, err := New(cannedStore{reply: reply}, ratelimit.PerMinute(60), WithAlgorithm(ratelimit.SlidingWindow), WithTimeout(time.Minute))
+		l, err := New(cannedStore{reply: reply}, ratelimit.PerMinute(60), testPrefix, WithAlgorithm(ratelimit.SlidingWindow), WithTimeout(time.Minute))
 		require.NoError(t, err)
 		_, err = l.Decide(ctx, "alice", 1)
 		assert.ErrorIs(t, err, ErrUnavailable, "reply %v", reply)
@@ -54,7 +54,7 @@ func TestWindowReplyOutOfRange(t *testing.T) {
 // Integers in a reply are accepted in any numeric type that a store or client may use.
 func TestReplyNumberTypes(t *testing.T) {
 	for a, reply := range map[ratelimit.Algorithm]any{ratelimit.TokenBucket: 2e6, ratelimit.FixedWindow: []any{2.0, 0, int64(1)}} {
-		l, err := New(cannedStore{reply: reply}, ratelimit.PerMinute(60), WithAlgorithm(a))
+		l, err := New(cannedStore{reply: reply}, ratelimit.PerMinute(60), testPrefix, WithAlgorithm(a))
 		require.NoError(t, err)
 		r, err := l.Decide(ctx, "alice", 1)
 		require.NoError(t, err)

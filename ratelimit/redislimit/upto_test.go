@@ -48,7 +48,7 @@ func TestTakeUpToDuringOutage(t *testing.T) {
 		want int64
 	}{"closed": {nil, 0}, "open": {[]redislimit.Option{redislimit.WithFailOpen()}, 10}, "fallback": {[]redislimit.Option{redislimit.WithFallback(0.5)}, 5}} {
 		m, c, _ := startMini(t)
-		l := must[*redislimit.Limiter](t)(redislimit.New(c, ratelimit.PerDay(10), append(test.opts, longTimeout)...))
+		l := must[*redislimit.Limiter](t)(redislimit.New(c, ratelimit.PerDay(10), prefixed(append(test.opts, longTimeout))...))
 		m.SetError("LOADING")
 		granted, r, err := l.TakeUpTo(ctx, "alice", math.MaxInt64)
 		assert.ErrorIs(t, err, redislimit.ErrUnavailable)
@@ -56,7 +56,7 @@ func TestTakeUpToDuringOutage(t *testing.T) {
 		assert.Equal(t, test.want > 0, r.Allowed, name)
 	}
 	c, _ := connect(t)
-	l := must[*redislimit.Limiter](t)(redislimit.New(c, ratelimit.Unlimited))
+	l := must[*redislimit.Limiter](t)(redislimit.New(c, ratelimit.Unlimited, testPrefix))
 	granted, _, err := l.TakeUpTo(ctx, "alice", math.MaxInt64)
 	assert.NoError(t, err)
 	assert.Equal(t, int64(math.MaxInt64), granted)

@@ -24,7 +24,7 @@ import (
 func TestTimeoutHandlerOutside(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tokens := tokenQuota(10_000)
-		slots := must(ratelimit.NewSlots(func(string) int { return 1 }))
+		slots := must(ratelimit.NewSlots(func(context.Context, string) (int, error) { return 1, nil }))
 		limit := must(httplimit.New(perDay(100), httplimit.WithSlots(slots), httplimit.WithMeter(nil, tokens)))
 		slow := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			time.Sleep(time.Minute)

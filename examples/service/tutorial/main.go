@@ -104,7 +104,7 @@ func (o options) runStep(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	for _, url := range urls {
-		fmt.Fprintf(out, "curl -i -H 'API-Key: eve' %s/prices/tea\n", url)
+		fmt.Fprintf(out, "curl -i -H 'Account: eve' %s/prices/tea\n", url)
 	}
 	<-ctx.Done()
 	return nil

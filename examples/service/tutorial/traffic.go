@@ -20,7 +20,7 @@ func (b balancer) send(ctx context.Context, i int, customer, method, path string
 	if err != nil {
 		return "", err
 	}
-	req.Header.Set("API-Key", customer)
+	req.Header.Set("Account", customer)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		return "", err

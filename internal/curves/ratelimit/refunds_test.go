@@ -79,7 +79,7 @@ func TestWaitWithRefunds(t *testing.T) {
 		compare(t, []float64{0.9, 2}, func(t *testing.T, _ *curves.World) limiter {
 			plan, err := ratelimit.NewPlan(limit)
 			require.NoError(t, err)
-			plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+			plans, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return plan, nil })
 			require.NoError(t, err)
 			return plans
 		})

@@ -16,7 +16,7 @@ func TestWait(t *testing.T) {
 	distkit := func(t *testing.T, _ *curves.World, limit ratelimit.Limit) curves.Program {
 		plan, err := ratelimit.NewPlan(limit.WithBurst(1))
 		require.NoError(t, err)
-		plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+		plans, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return plan, nil })
 		require.NoError(t, err)
 		return forBothKeys(func(ctx context.Context, key string) error { return ratelimit.Wait(ctx, plans, key, 1) })
 	}

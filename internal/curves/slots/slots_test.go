@@ -64,7 +64,7 @@ func (m remoteMeter) Refund(ctx context.Context, key string, n int64) (err error
 }
 
 func (s store) newSlots(t *testing.T, size int) remoteSlots {
-	slots, err := ratelimit.NewSlots(func(string) int { return size })
+	slots, err := ratelimit.NewSlots(func(context.Context, string) (int, error) { return size, nil })
 	require.NoError(t, err)
 	return remoteSlots{s, slots}
 }

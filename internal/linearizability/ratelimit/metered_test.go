@@ -62,8 +62,8 @@ func TestChargesAreLinearizable(t *testing.T) {
 	for seed := range uint64(100) {
 		for _, c := range []ratelimit.Charger{
 			must(ratelimit.NewKeyed(ratelimit.PerSecond(limit), stopped)),
-			must(ratelimit.NewPlans(func(string) *ratelimit.Plan { return onePlan }, stopped)),
-			must(ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Daily(limit, time.UTC) }, stopped)),
+			must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return onePlan, nil }, stopped)),
+			must(ratelimit.NewQuotas(func(context.Context, string) (ratelimit.Quota, error) { return ratelimit.Daily(limit, time.UTC), nil }, stopped)),
 		} {
 			rnd := rand.New(rand.NewPCG(seed, 5))
 			var plans [][]op
@@ -102,7 +102,7 @@ func TestSlotsAreLinearizable(t *testing.T) {
 
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 6))
-		slots := must(ratelimit.NewSlots(func(string) int { return size }))
+		slots := must(ratelimit.NewSlots(func(context.Context, string) (int, error) { return size, nil }))
 		var plans [][]op
 		for i := range modelClients {
 			plans = append(plans, plan(rnd, i, 16, []opKind{opDecide, opRelease}, 0, 1, 1))

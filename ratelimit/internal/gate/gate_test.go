@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/receipt"
 	"github.com/distkit/distkit/ratelimit/internal/waitline"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -304,7 +305,7 @@ func TestStep(t *testing.T) {
 		limit := ratelimit.PerSecond(10)
 		plan, err := ratelimit.NewPlan(ratelimit.PerDay(1000), limit)
 		require.NoError(t, err)
-		plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+		plans, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return plan, nil })
 		require.NoError(t, err)
 		for name, d := range map[string]ratelimit.Decider{
 			"a bucket":         keyed(t, limit),
@@ -319,7 +320,7 @@ func TestStep(t *testing.T) {
 			for rejection.Result.Allowed {
 				rejection = g.Decide(t.Context(), "key", 2)
 			}
-			assert.InDelta(t, 200*time.Millisecond, g.Step("key", 2, rejection.Result), 10, name)
+			assert.InDelta(t, 200*time.Millisecond, g.Step(t.Context(), "key", 2, rejection.Result), 10, name)
 		}
 	})
 }
@@ -332,7 +333,7 @@ type flakyRefunder struct {
 }
 
 func (f *flakyRefunder) Refund(ctx context.Context, _ string, _ int64) error {
-	degraded, known := WasDegraded(ctx)
+	degraded, known := receipt.Degraded(ctx, f, "key")
 	f.degraded = append(f.degraded, degraded && known && ctx.Err() == nil)
 	if len(f.degraded) == 1 {
 		return errors.New("down")
@@ -348,7 +349,9 @@ func TestChargeIsRefundedOnce(t *testing.T) {
 	assert.NoError(t, c.Refund(ctx, "pkg"))
 
 	limiter := new(flakyRefunder)
-	c.Record(New(limiter, 0), "key", 1, Decision{Err: ratelimit.ErrDegraded})
+	r := new(receipt.Receipt).Init(t.Context())
+	receipt.SetDegraded(r, limiter, "key", true)
+	c.Record(New(limiter, 0), "key", 1, Decision{receipt: r})
 	assert.Error(t, c.Refund(ctx, "pkg"))
 	assert.NoError(t, c.Refund(ctx, "pkg"))
 	assert.NoError(t, c.Refund(ctx, "pkg"))

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"context"
 	"hash/maphash"
 	"math/rand/v2"
 	"sync"
@@ -122,8 +123,8 @@ const staleAfter = 2 * time.Minute
 
 // Step returns the time it takes the key's limit to refill n events. r is the result that rejected
 // them.
-func (g *Gate) Step(key string, n int64, r ratelimit.Result) time.Duration {
-	p := source{g}.Pace(key, n, rule.Result(r))
+func (g *Gate) Step(ctx context.Context, key string, n int64, r ratelimit.Result) time.Duration {
+	p := source{g}.Pace(ctx, key, n, rule.Result(r))
 	p.Batch = 1
 	return p.TimeFor(float64(n))
 }

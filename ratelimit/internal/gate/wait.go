@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/receipt"
 	"github.com/distkit/distkit/ratelimit/internal/rule"
 	"github.com/distkit/distkit/ratelimit/internal/waitline"
 )
@@ -21,7 +22,8 @@ func (g *Gate) Wait(ctx context.Context, key string, n int64, maxWait time.Durat
 	if d.Full {
 		d.Err = fmt.Errorf("%w: %d requests are waiting", ratelimit.ErrQueueFull, g.queues.MaxWaiting)
 	}
-	return Decision{Result: ratelimit.Result(d.Result), Err: d.Err, at: d.At}
+	r, _ := ctx.(*receipt.Receipt)
+	return Decision{Result: ratelimit.Result(d.Result), Err: d.Err, at: d.At, receipt: r}
 }
 
 // source adapts a Gate to waitline.Source.
@@ -32,6 +34,6 @@ func (s source) Decide(ctx context.Context, key string, n int64) waitline.Decisi
 	return waitline.Decision{Result: rule.Result(d.Result), Err: d.Err, Decided: d.Decided(), At: d.at}
 }
 
-func (s source) Pace(key string, n int64, r rule.Result) waitline.Pace {
-	return waitline.PaceOf[ratelimit.Limit, ratelimit.Algorithm](s.gate.decider, key, n, r)
+func (s source) Pace(ctx context.Context, key string, n int64, r rule.Result) waitline.Pace {
+	return waitline.PaceOf[ratelimit.Limit, ratelimit.Algorithm](ctx, s.gate.decider, key, n, r)
 }

@@ -110,9 +110,9 @@ func TestInMemoryLimitersArePolledOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // fake time starts at midnight
 		plan, err := ratelimit.NewPlan(ratelimit.Every(300 * time.Millisecond))
 		require.NoError(t, err)
-		plans, err := ratelimit.NewPlans(func(string) *ratelimit.Plan { return plan })
+		plans, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return plan, nil })
 		require.NoError(t, err)
-		quotas, err := ratelimit.NewQuotas(func(string) ratelimit.Quota { return ratelimit.Daily(1, time.UTC) })
+		quotas, err := ratelimit.NewQuotas(func(context.Context, string) (ratelimit.Quota, error) { return ratelimit.Daily(1, time.UTC), nil })
 		require.NoError(t, err)
 		window := keyed(t, ratelimit.PerSecond(1), ratelimit.WithAlgorithm(ratelimit.FixedWindow))
 

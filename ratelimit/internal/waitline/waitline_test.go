@@ -23,7 +23,7 @@ func TestReservationsAreBackdated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := new(recordingBucket)
 		lim := &Limiter{Bucket: b}
-		w := newWaiter(t.Context(), 1, time.Minute, 0)
+		w := newWaiter(t.Context(), "key", 1, time.Minute, 0)
 		for _, late := range []time.Duration{3 * time.Millisecond, time.Second} {
 			time.Sleep(late)
 			lim.reserve(t.Context(), new(queue), w)
@@ -44,7 +44,7 @@ func (r *rejectOnce) Decide(context.Context, string, int64) Decision {
 	return Decision{Decided: true, Result: rule.Result{Allowed: len(r.polls) > 1, RetryAfter: 500 * time.Millisecond}}
 }
 
-func (*rejectOnce) Pace(string, int64, rule.Result) Pace { return Pace{Batch: 1} }
+func (*rejectOnce) Pace(context.Context, string, int64, rule.Result) Pace { return Pace{Batch: 1} }
 
 // Jitter extends a wait by up to 10%.
 func TestJitterRange(t *testing.T) {

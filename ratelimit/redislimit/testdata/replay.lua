@@ -5,7 +5,7 @@
 -- Each argument is a call, with tab-separated fields: the script, the key, the seconds and
 -- microseconds of the time, and the script's arguments. The reply has one string per call, with the
 -- script's reply and any value and TTL that it wrote. Spaces in it are replaced with underscores.
-local values, outcomes = {}, {}
+local values, expiries, outcomes = {}, {}, {}
 local time, written
 
 local fakeRedis = {call = function(command, key, value, _, ttl)
@@ -14,10 +14,10 @@ local fakeRedis = {call = function(command, key, value, _, ttl)
   elseif command == 'GET' then
     return values[key] or false
   elseif command == 'PTTL' then
-    return 1000
+    return math.max(1, math.floor(expiries[key] - time[1] * 1000))
   end
   assert(command == 'SET', command)
-  values[key] = value
+  values[key], expiries[key] = value, time[1] * 1000 + ttl
   written = ',value=' .. value .. ',ttl=' .. ttl
 end}
 
@@ -25,7 +25,7 @@ local function formatReply(reply)
   if type(reply) == 'number' then -- a debt without a part
     reply = {reply, 0}
   end
-  local words = {}
+  local words = {reply.err}
   for i, number in ipairs(reply) do
     assert(not math.type or math.type(number) == 'integer', 'the reply has a float') -- in Lua 5.4
     words[i] = string.format('%.17g', number)
