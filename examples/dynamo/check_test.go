@@ -13,12 +13,12 @@ import (
 
 func TestCheckFindsViolations(t *testing.T) {
 	var empty vclock.Clock
-	one, dot1 := node.Versions{}.Put(empty, "a", []byte("1"))
-	two, dot2 := one.Put(one.Context(), "a", []byte("2"))  // overwrites 1
-	side, dot3 := one.Put(empty, "b", []byte("3"))         // concurrent with 1
-	next, dot5 := one.Put(one.Context(), "e", []byte("5")) // overwrites 1 from a different actor
-	unseen, dot4 := node.Versions{}.Put(empty, "c", []byte("4"))
-	truncated, _ := node.Versions{}.Put(empty, "a", nil) // has the same dot as 1
+	one, dot1 := node.Versions{}.Put(empty, vclock.ResumeActor("a"), []byte("1"))
+	two, dot2 := one.Put(one.Context(), vclock.ResumeActor("a"), []byte("2"))  // overwrites 1
+	side, dot3 := one.Put(empty, vclock.ResumeActor("b"), []byte("3"))         // concurrent with 1
+	next, dot5 := one.Put(one.Context(), vclock.ResumeActor("e"), []byte("5")) // overwrites 1 from a different actor
+	unseen, dot4 := node.Versions{}.Put(empty, vclock.ResumeActor("c"), []byte("4"))
+	truncated, _ := node.Versions{}.Put(empty, vclock.ResumeActor("a"), nil) // has the same dot as 1
 
 	for _, c := range []struct {
 		name   string
@@ -94,8 +94,8 @@ func TestCheckFindsViolations(t *testing.T) {
 // The key history printed with a violation must be a valid ShiViz log.
 func TestHistoryShiVizFormat(t *testing.T) {
 	var empty vclock.Clock
-	one, dot1 := node.Versions{}.Put(empty, "a", []byte("1"))
-	two, dot2 := one.Put(one.Context(), "b", []byte("2"))
+	one, dot1 := node.Versions{}.Put(empty, vclock.ResumeActor("a"), []byte("1"))
+	two, dot2 := one.Put(one.Context(), vclock.ResumeActor("b"), []byte("2"))
 	h := newHistory()
 	h.add("k", empty, true, dot1, 1)
 	h.add("k", one.Context(), true, dot2, 0)

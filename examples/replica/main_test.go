@@ -14,6 +14,6 @@ func Example() {
 	// b is down; two clients read [milk] and write concurrently:
 	//   "milk, eggs": ok, 2 of 3 replicas acknowledged
 	//   "milk, tea": ok, 2 of 3 replicas acknowledged
-	// both writes are kept: [milk, eggs | milk, tea] context: {"c":3}
+	// both writes are kept: [milk, eggs | milk, tea]
 	// after a client merges them: [milk, eggs, tea]
 }

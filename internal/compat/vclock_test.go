@@ -63,11 +63,11 @@ func queryClock(out *queryResults, c vclock.Clock) {
 // siblings returns a set of three concurrent values, two of which superseded an earlier write.
 func siblings() vclock.Siblings[string] {
 	var s vclock.Siblings[string]
-	s, _ = s.Put(vclock.Clock{}, "a", "milk")
+	s, _ = s.Put(vclock.Clock{}, vclock.ResumeActor("a"), "milk")
 	seen := s.Context()
-	s, _ = s.Put(vclock.Clock{}, "a", "größe\x00")
-	s, _ = s.Put(seen, "b", "")
-	s, _ = s.Put(seen, "c", "eggs")
+	s, _ = s.Put(vclock.Clock{}, vclock.ResumeActor("a"), "größe\x00")
+	s, _ = s.Put(seen, vclock.ResumeActor("b"), "")
+	s, _ = s.Put(seen, vclock.ResumeActor("c"), "eggs")
 	return s
 }
 
@@ -79,7 +79,7 @@ func querySiblings(out *queryResults, s vclock.Siblings[string]) {
 		queryClock(out, s.Context())
 	}
 	query()
-	s, d := s.Put(must(vclock.Make(vclock.Dot{ID: "a", N: 2})), "a", "new")
+	s, d := s.Put(must(vclock.Make(vclock.Dot{ID: "a", N: 2})), vclock.ResumeActor("a"), "new")
 	out.add("after another was put", d.ID, d.N)
 	query()
 }

@@ -47,7 +47,7 @@ func TestStringSummaries(t *testing.T) {
 		{new(tlog.Tiles), "tlog.Tiles(size=0)"},
 		{new(pbs.Prediction), "pbs.Prediction(trials=0)"},
 		{must(gossip.New("a")), "gossip.Table(name=a members=0 suspect=0 down=0)"},
-		{must(vclock.NewCausal[int]("a", 10)), "vclock.Causal(id=a pending=0)"},
+		{must(vclock.NewCausal[int](vclock.ResumeActor("a"), 10)), "vclock.Causal(id=a pending=0)"},
 	} {
 		assert.Equal(t, c.want, fmt.Sprint(c.value))
 		pointer := reflect.TypeOf(c.value)

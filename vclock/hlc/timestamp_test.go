@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding"
 	"encoding/json"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"strings"
@@ -108,4 +109,18 @@ func FuzzUnmarshalText(f *testing.F) {
 		}
 		require.Equal(t, string(text), ts.String())
 	})
+}
+
+func TestTimestampScan(t *testing.T) {
+	const want = hlc.Timestamp(0x6475255012000000) // its hexadecimal form is also a valid decimal number
+	for _, src := range []any{int64(want), uint64(want), want.String(), []byte(want.String()), fmt.Sprint(uint64(want))} {
+		var got hlc.Timestamp
+		require.NoError(t, got.Scan(src))
+		require.Equal(t, want, got, "%T %[1]v", src)
+	}
+	for _, src := range []any{nil, int64(-1), 1.5, "", "soon", "647525501200000g"} {
+		got := want
+		require.ErrorContains(t, got.Scan(src), "hlc: corrupt encoding", "%T %[1]v", src)
+		require.Equal(t, want, got)
+	}
 }

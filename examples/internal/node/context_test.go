@@ -45,7 +45,7 @@ func TestPutWithWrongKeyContext(t *testing.T) {
 		// Copies and contexts from the first release have no key mark.
 		owner := g.nodes[client.Owners("old", 1)[0]]
 		v, _, err := owner.change("old", func(v Versions) Versions {
-			v, _ = v.Put(vclock.Clock{}, owner.actor, []byte("old"))
+			v, _ = v.Put(vclock.Clock{}, vclock.ResumeActor(owner.actor), []byte("old"))
 			return v
 		}, wire.MaxMessage)
 		require.NoError(t, err)
@@ -94,7 +94,7 @@ func TestKeyMarkAddedToLegacyContext(t *testing.T) {
 			for _, name := range client.Owners(key, 3) {
 				_, _, err := g.nodes[name].change(key, func(v Versions) Versions {
 					for range 3 {
-						v, _ = v.Put(v.Context(), "actor", []byte(key))
+						v, _ = v.Put(v.Context(), vclock.ResumeActor("actor"), []byte(key))
 					}
 					return v
 				}, wire.MaxMessage)

@@ -25,7 +25,7 @@ func TestDuplicateCopyWaitsForSync(t *testing.T) {
 	}}
 	n := startSingleNode(t, p)
 	defer func() { assert.NoError(t, n.Stop(storage.Graceful)) }()
-	v, _ := Versions{}.Put(vclock.Clock{}, "a", []byte("value"))
+	v, _ := Versions{}.Put(vclock.Clock{}, vclock.ResumeActor("a"), []byte("value"))
 	for range 2 {
 		assert.ErrorIs(t, n.putCopy("a", "key", stamped{Versions: v}), errUnsynced)
 	}

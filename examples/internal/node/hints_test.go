@@ -37,8 +37,8 @@ func TestDrainDropsExpiredHints(t *testing.T) {
 func TestHandoffGet(t *testing.T) {
 	h, err := openHandoff(t.TempDir(), storage.FsyncOff, 1000, func(string) bool { return true }, time.Now)
 	require.NoError(t, err)
-	x, _ := Versions{}.Put(vclock.Clock{}, "a", []byte("x"))
-	y, _ := Versions{}.Put(vclock.Clock{}, "b", []byte("y"))
+	x, _ := Versions{}.Put(vclock.Clock{}, vclock.ResumeActor("a"), []byte("x"))
+	y, _ := Versions{}.Put(vclock.Clock{}, vclock.ResumeActor("b"), []byte("y"))
 	require.NoError(t, h.put("dead", "old", x))
 	require.NoError(t, h.put("dead", "old", y))
 	got, err := h.get("dead", "old", maxHintsPerRead)

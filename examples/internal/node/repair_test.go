@@ -111,7 +111,7 @@ func TestRepairMergesBothWays(t *testing.T) {
 			for k, n := range nodes[:2] {
 				if i%3 == k && n.owns(n.prefs(key)) {
 					_, _, err := n.change(key, func(v Versions) Versions {
-						v, _ = v.Put(vclock.Clock{}, n.actor, []byte("two"))
+						v, _ = v.Put(vclock.Clock{}, vclock.ResumeActor(n.actor), []byte("two"))
 						return v
 					}, wire.MaxMessage)
 					require.NoError(t, err)

@@ -27,7 +27,7 @@ func TestRestoreRelease2Backup(t *testing.T) {
 		for !n.ownsKey(key) {
 			key += "!"
 		}
-		old, _ := Versions{}.Put(vclock.Clock{}, "node-1~abcdefghijklm", []byte("value"))
+		old, _ := Versions{}.Put(vclock.Clock{}, vclock.ResumeActor("node-1~abcdefghijklm"), []byte("value"))
 		for _, name := range g.names {
 			g.kill(name)
 			purges := uint64(2)
@@ -108,7 +108,7 @@ func TestCatchUpSetsAsideDroppedData(t *testing.T) {
 			g.restore(name, filepath.Join("testdata", "release-2", name))
 		}
 		aside := filepath.Join(g.dir, victim, setAsideDir, dataDir)
-		earlier, _ := Versions{}.Put(vclock.Clock{}, "earlier", []byte("earlier"))
+		earlier, _ := Versions{}.Put(vclock.Clock{}, vclock.ResumeActor("earlier"), []byte("earlier"))
 		engine := must(lsm.Open(aside, storage.FsyncOff))
 		must(engine.Put("purged-0", must(encodeVersions(earlier))))
 		require.NoError(t, engine.Close(storage.Graceful))
