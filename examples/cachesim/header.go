@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/distkit/distkit/examples/internal/cli"
 	"github.com/distkit/distkit/examples/internal/input"
 )
 
@@ -19,7 +20,8 @@ func layoutByName(head []input.Line, column, candidates string) (table layout, a
 	at = -1
 	for i, line := range head[:min(len(head), maxPreamble+1)] {
 		l, err := layoutOf(line, column, detectSeparator(head[i:i+1], candidates))
-		isRow := i > 0 && startsWithDigit(line.Text) // an ID, a timestamp or an IP address
+		// A row often starts with an ID, a timestamp or an IP address, and its key can equal the column's name.
+		isRow := i > 0 && startsWithDigit(line.Text) && (at < 0 || l.key == table.key && l.separator == table.separator)
 		if err != nil || isRow || !most(head[i+1:], l.fits) {
 			continue
 		}
@@ -33,6 +35,11 @@ func layoutByName(head []input.Line, column, candidates string) (table layout, a
 		}
 	}
 	if at >= 0 {
+		// Any line fits a single column, so a one-word title can pass for the header of a table that lacks the name.
+		if table.width == 1 && most(head[at+1:], isCSVRow) {
+			return table, at, head[at].Errorf("line %.60q has 1 column, but most lines below it have more: "+
+				"if it is a title, select another column, or else remove it and use -format keys", head[at].Text)
+		}
 		return table, at, nil
 	}
 
@@ -43,12 +50,23 @@ func layoutByName(head []input.Line, column, candidates string) (table layout, a
 	separator := detectSeparator(head, candidates)
 	at = firstOfTable(head, separator)
 	if table, err = layoutOf(head[at], column, separator); err != nil {
+		if at > 0 && separator != ' ' {
+			if above, err := layoutOf(head[at-1], column, separator); err == nil && above.width != table.width {
+				return table, at, head[at].Errorf("line %.60q has %s, want %d like line %d",
+					head[at].Text, cli.Count(table.width, "column"), above.width, head[at-1].Number)
+			}
+		}
 		return table, at, fmt.Errorf("%w; at most %d lines may precede the header", err, maxPreamble)
 	}
 	if at > maxPreamble || at > 0 && startsWithDigit(head[at].Text) {
 		return table, at, head[at].Errorf("line %.60q is not clearly the header: remove the lines above it", head[at].Text)
 	}
 	return table, at, nil
+}
+
+// isCSVRow reports whether line has several columns. It ignores pipes and spaces, which are common in keys.
+func isCSVRow(line input.Line) bool {
+	return !strings.ContainsRune(" |", detectSeparator([]input.Line{line}, separators))
 }
 
 // isNote reports whether line, which would work as the header of table, is a comment or a sentence
