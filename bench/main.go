@@ -50,7 +50,6 @@ func run(args []string, out, errs io.Writer) int {
 	flags.SetOutput(errs)
 	pattern := flags.String("run", "", "only rows and tables whose name matches this `regexp`")
 	runs := flags.Int("runs", 1, "`number` of runs; a row shows the one with the median ratio")
-	flags.IntVar(runs, "summary", 1, "deprecated: the same as -runs")
 	times := flags.Bool("times", false, "measure only times, and skip tables such as memory and hit ratios")
 	rounds := flags.Int("rounds", 9, "`number` of rounds per library in each run")
 	flags.StringVar(&lru.Traces, "traces", lru.Traces, "`directory` of recorded traces to replay in addition to lru's synthetic workloads")
@@ -76,11 +75,11 @@ func run(args []string, out, errs io.Writer) int {
 			return 2
 		}
 	}
-	if *runs < 0 {
+	if *runs < 1 {
 		fmt.Fprintf(errs, "bench: -runs is %d, want at least 1\n", *runs)
 		return 2
 	}
-	o := bar.Options{Match: match, Runs: max(1, *runs), Rounds: *rounds} // -summary 0 means one run
+	o := bar.Options{Match: match, Runs: *runs, Rounds: *rounds}
 	fmt.Fprintf(out, "%s %s/%s, GOMAXPROCS %d, runs %d, rounds %d\n", runtime.Version(), runtime.GOOS, runtime.GOARCH, runtime.GOMAXPROCS(0), o.Runs, o.Rounds)
 	status := 0
 	for i, suite := range suites {
