@@ -8,6 +8,7 @@ import (
 	"context"
 	"hash/maphash"
 	"sync"
+	"sync/atomic"
 
 	"github.com/distkit/distkit/ratelimit/internal/calendar"
 )
@@ -19,8 +20,8 @@ import (
 type Receipt struct {
 	context.Context
 
-	mu    sync.Mutex
-	first entry // inline, to save an allocation
+	mu    sync.Mutex // guards the entries' limiter, key and next
+	first entry      // inline, to save an allocation
 }
 
 // entry is what one limiter has recorded for one key.
@@ -33,10 +34,10 @@ type entry struct {
 	plan  any
 	quota calendar.Quota
 	slots int
-	found bool
+	state atomic.Uint32
 
-	decided  bool
-	degraded bool // the failure policy decided instead of the store
+	decided  atomic.Bool
+	degraded atomic.Bool // the failure policy decided instead of the store
 }
 
 // Init makes r a child of parent, and returns r.
@@ -74,54 +75,55 @@ func (r *Receipt) Or(ctx context.Context) context.Context {
 	return r
 }
 
-// ForgetLookups makes the next lookups call their functions again.
+// ForgetLookups makes the next lookups call their functions again. No call to the limiter may be in flight.
 func (r *Receipt) ForgetLookups() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for e := &r.first; e != nil; e = e.next {
-		e.found = false
+		e.state.Store(empty)
 	}
 }
 
 var seed = maphash.MakeSeed()
 
-// lock locks ctx's Receipt and returns it with the entry for limiter and key, which it creates if
-// necessary. It returns nil if ctx has no Receipt. limiter must be a pointer.
-func lock(ctx context.Context, limiter any, key string) (*Receipt, *entry) {
-	r, _ := ctx.Value(contextKey{}).(*Receipt)
-	if r == nil {
-		return nil, nil
+// entryOf returns the entry for limiter and key in ctx's Receipt, or nil if ctx has no Receipt. limiter
+// must be a pointer.
+func entryOf(ctx context.Context, limiter any, key string) *entry {
+	r, ok := ctx.(*Receipt)
+	if !ok {
+		if r, ok = ctx.Value(contextKey{}).(*Receipt); !ok {
+			return nil
+		}
 	}
 	hash := maphash.String(seed, key)
 	r.mu.Lock()
-	for e := &r.first; ; e = e.next {
-		if e.limiter == nil {
-			e.limiter, e.key = limiter, hash
-		}
-		if e.key == hash && e.limiter == limiter {
-			return r, e
-		}
-		if e.next == nil {
-			e.next = new(entry)
+	e := &r.first
+	if e.limiter == nil {
+		e.limiter, e.key = limiter, hash
+	} else {
+		for ; e.key != hash || e.limiter != limiter; e = e.next {
+			if e.next == nil {
+				e.next = &entry{limiter: limiter, key: hash}
+			}
 		}
 	}
+	r.mu.Unlock()
+	return e
 }
 
 // SetDegraded records in ctx's Receipt, if any, whether limiter's failure policy decided key's request.
 func SetDegraded(ctx context.Context, limiter any, key string, degraded bool) {
-	if r, e := lock(ctx, limiter, key); r != nil {
-		e.decided, e.degraded = true, degraded
-		r.mu.Unlock()
+	if e := entryOf(ctx, limiter, key); e != nil {
+		e.degraded.Store(degraded)
+		e.decided.Store(true)
 	}
 }
 
 // Degraded returns what limiter last passed to [SetDegraded] for key. known is false if it has not
 // called SetDegraded with ctx's Receipt.
 func Degraded(ctx context.Context, limiter any, key string) (degraded, known bool) {
-	r, e := lock(ctx, limiter, key)
-	if r == nil {
-		return false, false
+	if e := entryOf(ctx, limiter, key); e != nil && e.decided.Load() {
+		return e.degraded.Load(), true
 	}
-	defer r.mu.Unlock()
-	return e.degraded, e.decided
+	return false, false
 }
