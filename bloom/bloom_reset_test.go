@@ -19,7 +19,7 @@ func TestResetKeepsMemory(t *testing.T) {
 		"Counting": must(bloom.NewCounting(1000, 0.01)),
 		"Scalable": must(bloom.NewScalable(10, 0.01)),
 		"Rotating": must(bloom.NewRotating(1000, 0.01)),
-		"Window":   must(bloom.NewRotating(1000, 0.01, bloom.WithWindow(time.Hour))),
+		"Window":   must(bloom.NewRotating(2000, 0.01, bloom.WithWindow(time.Hour))),
 	} {
 		testkit.NoAllocs(t, name, func() {
 			f.Reset()

@@ -11,7 +11,7 @@ import (
 // Refilling a sketch after Reset must not allocate.
 func TestResetKeepsMemory(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	sketch, wide := must(cms.New(0.01, 0.01)), must(cms.New(0.01, 0.01, cms.WithWideCounters()))
+	sketch, wide := must(cms.New(0.01, 0.01)), must(cms.New(0.01, 0.01)).Widen()
 	concurrent, conservative := must(cms.NewConcurrent(0.01, 0.01)), must(cms.NewConcurrent(0.01, 0.01, cms.WithConservative()))
 	top, large := must(cms.NewTopK(20)), must(cms.NewTopK(20))
 	trending, window := must(cms.NewTrending(20, time.Hour)), must(cms.NewWindow(0.01, 0.01, time.Hour))

@@ -13,7 +13,7 @@ import (
 // higher with many items, because the item list is buffered before it is parsed.
 func TestDecodeMemoryOverhead(t *testing.T) {
 	const counters, items = 50_000, 50_000
-	sketch, wide := must(cms.New(1e-4, 0.01)), must(cms.New(1e-4, 0.01, cms.WithWideCounters()))
+	sketch, wide := must(cms.New(1e-4, 0.01)), must(cms.New(1e-4, 0.01)).Widen()
 	window := must(cms.NewWindow(1e-3, 0.01, time.Hour))
 	top, large, many := must(cms.NewTopK(10, cms.WithCounters(counters))), must(cms.NewTopK(10, cms.WithCounters(counters))), must(cms.NewTopK(items))
 	trending := must(cms.NewTrending(10, time.Hour, cms.WithCounters(counters)))

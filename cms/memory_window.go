@@ -3,7 +3,7 @@ package cms
 import "fmt"
 
 // WindowMemory returns the size in bytes of a [Window] with the given number of panes. A Window has
-// 8 panes by default. [WithWideCounters] roughly doubles the size.
+// 8 panes by default. The size roughly doubles if the counters widen; see [Sketch].
 func WindowMemory(epsilon, delta float64, panes int) (uint64, error) {
 	if err := checkPanes(panes); err != nil {
 		return 0, err

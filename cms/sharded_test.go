@@ -60,7 +60,7 @@ func TestShardedMatchesSketch(t *testing.T) {
 				require.GreaterOrEqual(t, s.CountString(key), n)
 				require.LessOrEqual(t, s.CountString(key), snapshot.CountString(key))
 			}
-			if name == "plain" || name == "wide" { // conservative updates are order-dependent
+			if name == "plain" { // conservative updates are order-dependent
 				require.True(t, single.Equal(snapshot))
 			}
 			require.Equal(t, single.Total(), s.Total())
@@ -74,7 +74,8 @@ func TestShardedMatchesSketch(t *testing.T) {
 }
 
 func TestShardedCountsSaturate(t *testing.T) {
-	for name, maxCount := range map[string]uint64{"plain": math.MaxUint32, "wide": math.MaxUint64} {
+	const maxCount = uint64(math.MaxUint64)
+	for name := range modes {
 		s, half := fourShards(modes[name]...), must(cms.New(0.01, 0.01, modes[name]...))
 		half.AddHashN(1, maxCount/2+1)
 		for range 4 { // each Merge goes to a different shard

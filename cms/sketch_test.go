@@ -15,16 +15,15 @@ func TestSketchMatchesReference(t *testing.T) {
 	for _, conservative := range []bool{false, true} {
 		for _, wide := range []bool{false, true} {
 			var opts []cms.Option
-			maxCount := uint64(math.MaxUint32)
 			if conservative {
 				opts = append(opts, cms.WithConservative())
 			}
-			if wide {
-				opts, maxCount = append(opts, cms.WithWideCounters()), math.MaxUint64
-			}
 			s, err := cms.NewSize(50, 4, opts...)
 			require.NoError(t, err)
-			ref := newReference(s.Width(), s.Depth(), conservative, maxCount)
+			if wide {
+				s.Widen()
+			}
+			ref := newReference(s.Width(), s.Depth(), conservative, math.MaxUint64)
 			next := testkit.Zipf(1, 1, 500)
 			for i := range 20_000 {
 				h, n := next(), uint64(1)
@@ -34,7 +33,7 @@ func TestSketchMatchesReference(t *testing.T) {
 				case 18:
 					n = 0
 				case 500:
-					n = math.MaxUint32 / 7 // large enough to saturate some counters
+					n = math.MaxUint32 / 7 // large enough to widen the counters
 				}
 				require.Equal(t, ref.add(h, n), s.AddHashN(h, n), "addition %d", i)
 				if i%3000 == 0 {
@@ -143,10 +142,7 @@ func TestConservativeUpdateError(t *testing.T) {
 func TestSketchSaturates(t *testing.T) {
 	for name, opts := range modes {
 		s := must(cms.NewSize(10, 3, opts...))
-		maxCount := uint64(math.MaxUint32)
-		if s.SizeBytes() == 10*3*8 {
-			maxCount = math.MaxUint64
-		}
+		const maxCount = uint64(math.MaxUint64)
 		require.Equal(t, maxCount-1, s.AddHashN(1, maxCount-1), name)
 		require.Equal(t, maxCount, s.AddHash(1))
 		require.Equal(t, maxCount, s.AddHash(1))

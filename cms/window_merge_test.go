@@ -14,8 +14,11 @@ import (
 func TestWindowMerge(t *testing.T) {
 	r := rand.New(rand.NewPCG(7, 8))
 	for round := range testkit.Cases(t, 40) {
-		opts := [][]cms.Option{nil, {cms.WithWideCounters(), cms.WithPanes(3)}}[round%2]
+		opts := [][]cms.Option{nil, {cms.WithPanes(3)}}[round%2]
 		whole := must(cms.NewWindow(0.05, 0.05, time.Minute, opts...))
+		if round%4 == 1 {
+			whole.Widen()
+		}
 		parts := []*cms.Window{whole.Clone(), whole.Clone(), whole.Clone()}
 		now := noon.Add(time.Duration(round) * time.Second)
 		for i := range r.IntN(500) {

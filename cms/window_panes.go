@@ -148,3 +148,17 @@ func countPanes[C counter](w *Window, cells []C, x, g, expired uint64) uint64 {
 	}
 	return sumOfMins(w, cells, &offsets, stale, w.panes-expired)
 }
+
+// needsWide reports whether adding n to a key would fill one of the newest pane's 32-bit cells.
+func (w *Window) needsWide(x, g, n uint64) bool {
+	for i := range w.depth {
+		p := w.position(x, g, i)
+		if !w.isCleared(p) {
+			clearBlock(w, w.narrow, p/blockSize)
+		}
+		if fills(w.narrow[p*w.panes+w.slot], n) {
+			return true
+		}
+	}
+	return false
+}

@@ -3,7 +3,6 @@ package migration
 import (
 	"bytes"
 	"fmt"
-	"math"
 	"slices"
 	"testing"
 	"time"
@@ -97,8 +96,7 @@ func TestCounters(t *testing.T) {
 			}
 			assert.Equal(t, theirs.Count(key(1)), ours.Count(key(1)))
 			assert.Equal(t, theirs.TotalCount(), ours.Total())
-			assert.EqualValues(t, math.MaxUint32, ours.AddN(key(1), 1<<40))
-			assert.EqualValues(t, 1<<40, must(cms.New(0.001, 0.01, cms.WithWideCounters())).AddN(key(1), 1<<40))
+			assert.EqualValues(t, theirs.Count(key(1))+1<<40, ours.AddN(key(1), 1<<40))
 		},
 		"WriteDataTo, ReadDataFrom": func(t *testing.T) {
 			var file bytes.Buffer

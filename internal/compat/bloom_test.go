@@ -45,6 +45,7 @@ func zero[T any]() *T { return new(T) }
 
 func bloomSubjects() []subject {
 	withSecret := bloom.WithSecret(secret)
+	noOverflow := bloom.WithMaxBytes(200) // an overloaded Rotating then expires keys early, as the recorded results show
 	return slices.Concat(
 		encodings(
 			value("bloom/filter", func() *bloom.Filter {
@@ -113,9 +114,21 @@ func bloomSubjects() []subject {
 			value("bloom/rotating-window", func() *bloom.Rotating {
 				return withKeyPerMinute(must(bloom.NewRotating(40, 0.01, bloom.WithWindow(time.Hour), bloom.WithPanes(4))))
 			}, zero, queryRotating),
-			value("bloom/rotating-secret", func() *bloom.Rotating {
-				return withKeyPerMinute(must(bloom.NewRotating(40, 0.01, bloom.WithWindow(time.Hour), withSecret)))
+			value("bloom/rotating-overflow", func() *bloom.Rotating {
+				f := must(bloom.NewRotating(10, 0.01, bloom.WithWindow(time.Hour)))
+				for i := range 45 {
+					f.AddStringAt(start, key(i))
+				}
+				return f
+			}, zero, queryRotating),
+			value("bloom/rotating-resized", func() *bloom.Rotating {
+				old := withKeyPerMinute(must(bloom.NewRotating(40, 0.01, bloom.WithWindow(time.Hour), withSecret)))
+				f := must(bloom.NewRotating(80, 0.01, bloom.WithWindow(2*time.Hour), withSecret))
+				return must(f, f.UnmarshalBinary(must(old.MarshalBinary())))
 			}, func() *bloom.Rotating { return must(bloom.NewRotating(1, 0.5, withSecret)) }, queryRotating),
+			value("bloom/rotating-secret", func() *bloom.Rotating {
+				return withKeyPerMinute(must(bloom.NewRotating(40, 0.01, bloom.WithWindow(time.Hour), withSecret, noOverflow)))
+			}, func() *bloom.Rotating { return must(bloom.NewRotating(1, 0.5, withSecret, noOverflow)) }, queryRotating),
 		),
 		encodings(
 			value("bloom/static", func() *bloom.Static {

@@ -1,13 +1,18 @@
 package compat
 
 import (
-	"math"
+	_ "embed"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/distkit/distkit/cms"
 )
+
+// saturatedSketch has 32-bit counters at their maximum, which only decoding can produce.
+//
+//go:embed testdata/release/cms/sketch-full-counters.bin
+var saturatedSketch []byte
 
 func cmsSubjects() []subject {
 	withSecret := cms.WithSecret(secret)
@@ -20,12 +25,11 @@ func cmsSubjects() []subject {
 				return must(cms.New(0.1, 0.1))
 			}, zero, querySketch),
 			value("cms/sketch-full-counters", func() *cms.Sketch {
-				s := withCounts(must(cms.NewSize(16, 3)))
-				s.AddStringN(key(1), math.MaxUint32)
-				return s
+				s := must(cms.NewSize(16, 3))
+				return must(s, s.UnmarshalBinary(saturatedSketch))
 			}, zero, querySketch),
 			value("cms/sketch-wide", func() *cms.Sketch {
-				s := withCounts(must(cms.NewSize(16, 3, cms.WithWideCounters())))
+				s := withCounts(must(cms.NewSize(16, 3)))
 				s.AddStringN(key(1), 1<<40)
 				return s
 			}, zero, querySketch),
@@ -33,7 +37,7 @@ func cmsSubjects() []subject {
 				return withCounts(must(cms.NewSize(16, 3, cms.WithConservative())))
 			}, zero, querySketch),
 			value("cms/sketch-secret", func() *cms.Sketch {
-				return withCounts(must(cms.NewSize(16, 3, withSecret, cms.WithConservative(), cms.WithWideCounters())))
+				return withCounts(must(cms.NewSize(16, 3, withSecret, cms.WithConservative())))
 			}, func() *cms.Sketch { return must(cms.NewSize(1, 1, withSecret)) }, querySketch),
 		),
 		encodings(
@@ -72,7 +76,7 @@ func cmsSubjects() []subject {
 				return must(cms.NewWindow(0.2, 0.2, time.Hour))
 			}, zero, queryWindow),
 			value("cms/window-wide", func() *cms.Window {
-				w := withWindowCounts(must(cms.NewWindow(0.2, 0.2, time.Hour, cms.WithWideCounters(), cms.WithPanes(3))))
+				w := withWindowCounts(must(cms.NewWindow(0.2, 0.2, time.Hour, cms.WithPanes(3))))
 				w.AddStringNAt(start.Add(2*time.Hour), key(1), 1<<40)
 				return w
 			}, zero, queryWindow),

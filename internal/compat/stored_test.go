@@ -62,6 +62,11 @@ func (s stored[T]) encoded() subject {
 			}
 			require.NotEmpty(t, first, "%T has no decoding method", s.newReceiver())
 			out.WriteString(first)
+
+			// A program that restarts decodes into a value that it created with the same arguments.
+			if v, ok := any(s.make()).(encoding.BinaryUnmarshaler); ok {
+				require.NoError(t, v.UnmarshalBinary(encoded), "decoding into a value with the same arguments")
+			}
 		},
 	}
 }

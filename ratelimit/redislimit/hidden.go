@@ -8,6 +8,8 @@ type hidden struct {
 	_ struct{} // makes encoding/gob fail too, since it rejects structs with only unexported fields
 }
 
-func (hidden) MarshalText() ([]byte, error) {
-	return nil, errors.New("redislimit: this type cannot be encoded; store its settings instead")
-}
+var errHidden = errors.New("redislimit: this type cannot be encoded; store its settings instead")
+
+func (hidden) MarshalText() ([]byte, error) { return nil, errHidden }
+func (hidden) MarshalBSON() ([]byte, error) { return nil, errHidden }
+func (hidden) MarshalCBOR() ([]byte, error) { return nil, errHidden }
