@@ -75,7 +75,7 @@ func TestSecretInLoggedStruct(t *testing.T) {
 	}{secret, secret, &secret}
 	var out bytes.Buffer
 	for _, v := range []any{secret, config, &config} {
-		for _, verb := range strings.Fields("%v %+v %#v %s %x %d %q %p %w") {
+		for verb := range strings.FieldsSeq("%v %+v %#v %s %x %d %q %p %w") {
 			fmt.Fprintf(&out, verb, v)
 		}
 		slog.New(slog.NewTextHandler(&out, nil)).Info("start", "config", v)

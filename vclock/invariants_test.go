@@ -18,14 +18,14 @@ func TestSiblingsInvariantsDetectCorruption(t *testing.T) {
 		`the newest value of "b" has dot 1, but`: func(s *Siblings[int]) { s.seen = s.seen.Tick("b") },
 	} {
 		for name, change := range map[string]func(s Siblings[int]){
-			"put":     func(s Siblings[int]) { s.Put(Clock{}, "c", 9) },
+			"put":     func(s Siblings[int]) { s.Put(Clock{}, ResumeActor("c"), 9) },
 			"discard": func(s Siblings[int]) { s.Discard(Clock{}) },
 			"merge":   func(s Siblings[int]) { s.Merge(s) },
 		} {
 			t.Run(want+"/"+name, func(t *testing.T) {
 				var s Siblings[int]
 				for i, id := range []string{"a", "a", "b"} {
-					s, _ = s.Put(Clock{}, id, i)
+					s, _ = s.Put(Clock{}, ResumeActor(id), i)
 				}
 				corrupt(&s)
 				testkit.BreaksInvariant(t, want, func() { change(s) })
@@ -56,7 +56,7 @@ func TestCausalInvariantsDetectCorruption(t *testing.T) {
 		},
 	} {
 		t.Run(want, func(t *testing.T) {
-			c, err := NewCausal[int]("a", 10)
+			c, err := NewCausal[int](ResumeActor("a"), 10)
 			require.NoError(t, err)
 			for n := uint64(3); n <= 4; n++ {
 				_, err = c.Receive("b", stamp(Dot{"b", n}), 0)
