@@ -16,3 +16,8 @@ func TestBytes(t *testing.T) {
 	_, err := secretkey.Bytes(secretkey.Key{})
 	require.ErrorIs(t, err, secretkey.ErrUnset)
 }
+
+func TestRaw(t *testing.T) {
+	require.Equal(t, "sixteen bytes...", secretkey.Raw(secretkey.New([16]byte([]byte("sixteen bytes...")))))
+	require.Empty(t, secretkey.Raw(secretkey.Key{}))
+}
