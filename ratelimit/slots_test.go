@@ -454,3 +454,33 @@ func TestSlotsWaitCanceledBeforeRelease(t *testing.T) {
 		})
 	}
 }
+
+// One waiter rechecks the count for the whole queue, with its own context. Its failure must not fail the others.
+func TestSlotsWaitWithFailedRecheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var lookups atomic.Int64
+		s := must(ratelimit.NewSlots(func(ctx context.Context, _ string) (int, error) {
+			if lookups.Add(1) == 3 { // the first recheck outlasts its caller
+				<-ctx.Done()
+				return 0, ctx.Err()
+			}
+			return 0, nil
+		}))
+		errs := make(chan error, 2)
+		wait := func(timeout time.Duration) {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			defer cancel()
+			_, err := s.Wait(ctx, "key")
+			errs <- err
+		}
+		start := time.Now()
+		go wait(1500 * time.Millisecond)
+		synctest.Wait()
+		go wait(time.Minute)
+
+		assert.ErrorIs(t, <-errs, context.DeadlineExceeded)
+		assert.Equal(t, 1500*time.Millisecond, time.Since(start))
+		assert.Equal(t, context.DeadlineExceeded, <-errs)
+		assert.Equal(t, time.Minute, time.Since(start))
+	})
+}
