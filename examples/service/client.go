@@ -19,8 +19,9 @@ import (
 
 // instance is an HTTP and gRPC client for one service instance.
 type instance struct {
-	url  string
-	conn *grpc.ClientConn
+	url      string
+	adminURL string
+	conn     *grpc.ClientConn
 }
 
 // request sends an HTTP request and returns the response body. If the request fails or the body is
@@ -65,9 +66,14 @@ func (i instance) call(ctx context.Context, apiKey, product string) string {
 	return price.Value
 }
 
+// scrape returns the instance's metrics as text.
+func (i instance) scrape(ctx context.Context) string {
+	return instance{url: i.adminURL}.request(ctx, "", http.MethodGet, "/metrics", "")
+}
+
 // metric scrapes the instance and sums the named metric over the series that contain labels.
 func (i instance) metric(ctx context.Context, name, labels string) (sum float64) {
-	for line := range strings.Lines(i.request(ctx, "", http.MethodGet, "/metrics", "")) {
+	for line := range strings.Lines(i.scrape(ctx)) {
 		series, value, _ := strings.Cut(strings.TrimSpace(line), " ")
 		if strings.HasPrefix(series, name) && strings.Contains(series, labels) {
 			v, _ := strconv.ParseFloat(value, 64)
@@ -104,7 +110,7 @@ func (f fleet) read(ctx context.Context, apiKey, product string, n int) string {
 func (f fleet) openTickers(ctx context.Context, apiKey string) string {
 	var statuses []string
 	for _, i := range f {
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, i.url+"/ticker/tea?lines=1000000", nil)
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, i.url+"/ticker/tea?lines=5000", nil)
 		if err != nil {
 			return err.Error()
 		}

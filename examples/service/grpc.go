@@ -62,6 +62,9 @@ func (s *service) Get(ctx context.Context, product *wrapperspb.StringValue) (*wr
 	switch {
 	case errors.Is(err, lru.ErrNotFound):
 		return nil, status.Error(codes.NotFound, "no such product")
+	case err != nil && ctx.Err() != nil:
+		// Do not refund a call that the client abandoned, because it still reached the database.
+		return nil, status.FromContextError(ctx.Err()).Err()
 	case err != nil:
 		// Refund the call, because it failed through no fault of the customer.
 		if err := grpclimit.Refund(ctx); err != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
 var keyByHeader = httplimit.KeyByHeader("API-Key")
@@ -51,7 +50,6 @@ func (s *service) httpServer() (*http.Server, error) {
 	mux.Handle("GET /ticker/{product}", invalidKeys.Handler(tickers.Handler(http.HandlerFunc(s.getTicker))))
 	// The probe checks neither Redis nor the database, because a restart would not fix them.
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "ok\n") })
-	mux.Handle("GET /metrics", promhttp.HandlerFor(s.metrics.registry, promhttp.HandlerOpts{}))
 	// ReadTimeout also closes idle connections. It must exceed the idle timeout of clients and load
 	// balancers (90 s in net/http), or they will occasionally send on a closing connection.
 	return &http.Server{Handler: mux, ReadTimeout: 2 * time.Minute, WriteTimeout: time.Minute}, nil
@@ -102,11 +100,13 @@ func (s *service) putPrice(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// unavailable refunds a request that failed through no fault of the customer, and responds with
-// 503.
+// unavailable responds with 503, and refunds the request unless the client canceled it. A canceled
+// request still reaches the database, so a refund would let a client send any number of them.
 func unavailable(w http.ResponseWriter, r *http.Request) {
-	if err := httplimit.Refund(r.Context()); err != nil {
-		slog.Warn("refund failed", "error", err)
+	if r.Context().Err() == nil {
+		if err := httplimit.Refund(r.Context()); err != nil {
+			slog.Warn("refund failed", "error", err)
+		}
 	}
 	http.Error(w, "the database is unavailable", http.StatusServiceUnavailable)
 }

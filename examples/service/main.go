@@ -104,7 +104,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 		}
 		defer i.conn.Close()
 		d.fleet = append(d.fleet, i)
-		d.printf("Instance %s serves %s/metrics, and gRPC at %s.", name, i.url, i.conn.Target())
+		d.printf("Instance %s serves %s, gRPC at %s, and %s/metrics.", name, i.url, i.conn.Target(), i.adminURL)
 	}
 	if err := d.runScenario(ctx); err != nil || !d.stay {
 		return err
@@ -116,7 +116,7 @@ func (d *demo) run(ctx context.Context) (err error) {
 
 var errServe = errors.New("an instance has stopped serving")
 
-// listen serves s on two free ports and returns a client for it. It calls fail if s stops serving
+// listen serves s on three free ports and returns a client for it. It calls fail if s stops serving
 // before it is closed.
 func listen(s *service, fail func(error)) (instance, error) {
 	web, err := net.Listen("tcp", "127.0.0.1:0")
@@ -127,11 +127,15 @@ func listen(s *service, fail func(error)) (instance, error) {
 	if err != nil {
 		return instance{}, errors.Join(err, web.Close())
 	}
+	admin, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return instance{}, errors.Join(err, web.Close(), rpc.Close())
+	}
 	go func() {
-		if err := s.serve(web, rpc); err != nil {
+		if err := s.serve(web, rpc, admin); err != nil {
 			fail(err)
 		}
 	}()
 	conn, err := grpc.NewClient(rpc.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	return instance{"http://" + web.Addr().String(), conn}, err
+	return instance{"http://" + web.Addr().String(), "http://" + admin.Addr().String(), conn}, err
 }

@@ -28,7 +28,7 @@ func init() { logging.Disable() }
 
 func startInstance(t *testing.T, db lru.Store[string, string]) testInstance {
 	redis := miniredis.RunT(t)
-	s, err := newService(config{name: "a", instances: 3, redis: redis.Addr(), timeout: time.Minute, db: db, plans: map[string]string{"ann": "free"}})
+	s, err := newService(config{name: "a", instances: 3, redis: redis.Addr(), timeout: time.Minute, db: db, plans: map[string]string{"ann": "free", "bob": "pro"}})
 	require.NoError(t, err)
 	i, err := listen(s, func(err error) { t.Error(err) })
 	require.NoError(t, err)
@@ -80,6 +80,42 @@ func TestTickersDuringRedisOutage(t *testing.T) {
 	assert.Equal(t, 2.0, s.metric(t.Context(), "ratelimit_failed_charges_total", ""))
 }
 
+func TestMetricsPort(t *testing.T) {
+	s := startInstance(t, new(database))
+	assert.Contains(t, s.scrape(t.Context()), "cache_hits_total")
+	assert.Equal(t, "HTTP 404", s.request(t.Context(), "ann", http.MethodGet, "/metrics", ""))
+}
+
+func TestTickerLengthLimit(t *testing.T) {
+	db := new(database)
+	db.rows.Store("tea", "$4")
+	s := startInstance(t, db)
+	assert.Equal(t, "HTTP 400", s.readTicker(t.Context(), "ann", 51))
+	assert.Equal(t, "HTTP 400", s.readTicker(t.Context(), "bob", 5001))
+	assert.Equal(t, "50 lines", s.readTicker(t.Context(), "ann", 50))
+}
+
+// A canceled miss still reaches the database, so it must stay charged.
+func TestCanceledMiss(t *testing.T) {
+	loading := make(chan bool)
+	s := startInstance(t, lru.ReadOnly(func(context.Context, string) (string, error) {
+		loading <- true
+		<-t.Context().Done()
+		return "", errDown
+	}))
+	ctx, cancel := context.WithCancel(t.Context())
+	go s.request(ctx, "ann", http.MethodGet, "/prices/tea", "")
+	go s.call(ctx, "ann", "coffee")
+	<-loading
+	<-loading
+	cancel()
+	require.NoError(t, s.service.closeHTTP(t.Context())) // waits for the handlers
+	require.NoError(t, s.service.closeGRPC(t.Context()))
+	r, err := s.service.limiter.Decide(t.Context(), digest("ann"), 1)
+	require.NoError(t, err)
+	assert.EqualValues(t, 30-3, r.Remaining)
+}
+
 // A stream that fails partway must not look complete to the client.
 func TestTickerWithDatabaseError(t *testing.T) {
 	db := new(database)
@@ -87,7 +123,7 @@ func TestTickerWithDatabaseError(t *testing.T) {
 	s := startInstance(t, db)
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.url+"/ticker/tea?lines=3000", nil)
 	require.NoError(t, err)
-	r.Header.Set("API-Key", "ann")
+	r.Header.Set("API-Key", "bob")
 	resp, err := http.DefaultClient.Do(r)
 	require.NoError(t, err)
 	defer resp.Body.Close()
@@ -130,16 +166,16 @@ func TestCloseWithStuckRequests(t *testing.T) {
 }
 
 func TestServeWithClosedListener(t *testing.T) {
-	for broken := range 2 {
+	for broken := range 3 {
 		s := startInstance(t, new(database)).service
-		var listeners [2]net.Listener
+		var listeners [3]net.Listener
 		for i := range listeners {
 			var err error
 			listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
 			require.NoError(t, err)
 		}
 		listeners[broken].Close()
-		assert.ErrorIs(t, s.serve(listeners[0], listeners[1]), net.ErrClosed)
+		assert.ErrorIs(t, s.serve(listeners[0], listeners[1], listeners[2]), net.ErrClosed)
 	}
 }
 
