@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distkit/distkit/examples/internal/upload"
 	"github.com/distkit/distkit/examples/internal/wire"
 )
 
@@ -137,7 +138,14 @@ func (p *dashboard) proxyToAnyNode(w http.ResponseWriter, r *http.Request) {
 		r.Out.URL.Scheme = "http"
 		r.Out.URL.Host = p.cluster.Addr(running[rand.IntN(len(running))].Name())
 	}}
-	proxy.ServeHTTP(w, r)
+	body := upload.Track(r)
+	proxy.ModifyResponse = func(resp *http.Response) error {
+		body.BeforeResponse(w, resp.StatusCode)
+		return nil
+	}
+	out := r.WithContext(r.Context()) // the server inspects r's own Body
+	out.Body = body
+	proxy.ServeHTTP(w, out)
 }
 
 // command returns the handler for a dashboard button. It stops the script first, so that the script

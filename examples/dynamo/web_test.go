@@ -1,8 +1,11 @@
 package main
 
 import (
+	"bufio"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -281,4 +284,18 @@ func TestDashboardWithAllNodesDown(t *testing.T) {
 		assert.Equal(t, http.StatusServiceUnavailable, status, path)
 		assert.Contains(t, body, "all nodes are down", path)
 	}
+}
+
+// A node that rejects an oversized value responds before the upload ends.
+func TestProxyResponseDuringOpenUpload(t *testing.T) {
+	p, _ := testDashboard(t)
+	conn, err := net.Dial("tcp", p.addr)
+	require.NoError(t, err)
+	defer conn.Close()
+	conn.SetDeadline(time.Now().Add(30 * time.Second))
+	go fmt.Fprintf(conn, "PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", wire.MaxBody+100, strings.Repeat("x", wire.MaxBody+1))
+	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	require.NoError(t, err)
+	assert.Equal(t, http.StatusRequestEntityTooLarge, resp.StatusCode)
+	assert.True(t, resp.Close, "the response should have Connection: close")
 }
