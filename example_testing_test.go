@@ -18,7 +18,7 @@ import (
 // This file contains the examples for docs/testing.md.
 
 func newServer(limits ratelimit.Decider) (http.Handler, error) {
-	limit, err := httplimit.New(limits)
+	limit, err := httplimit.New(limits, httplimit.WithKey(httplimit.KeyByIP()))
 	if err != nil {
 		return nil, err
 	}

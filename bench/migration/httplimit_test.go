@@ -26,6 +26,7 @@ var (
 
 func limitedHandler(limit ratelimit.Limit, a ratelimit.Algorithm, opts ...httplimit.Option) http.Handler {
 	keyed := must(ratelimit.NewKeyed(limit, ratelimit.WithAlgorithm(a)))
+	opts = append([]httplimit.Option{httplimit.WithKey(httplimit.KeyByIP())}, opts...)
 	return must(httplimit.New(keyed, opts...)).Handler(emptyHandler)
 }
 

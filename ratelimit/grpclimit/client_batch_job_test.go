@@ -23,7 +23,7 @@ func TestBatchWithKnownLimit(t *testing.T) {
 		workers := 32 + rnd.IntN(32)
 		algorithm := []ratelimit.Algorithm{ratelimit.TokenBucket, ratelimit.FixedWindow}[seed%2]
 		synctest.Test(t, func(t *testing.T) {
-			s := inMemoryServer(t, must(grpclimit.New(must(ratelimit.NewKeyed(ratelimit.PerSecond(perSecond), ratelimit.WithAlgorithm(algorithm))))))
+			s := inMemoryServer(t, must(grpclimit.New(must(ratelimit.NewKeyed(ratelimit.PerSecond(perSecond), ratelimit.WithAlgorithm(algorithm))), byPeer)))
 			limit := ratelimit.PerMinute(60 * perSecond * 9 / 10).WithBurst(1)
 			call := func(c client) error { return status.Error(c.call(withTimeout(t, timeout), get, 1).code, "") }
 

@@ -1,6 +1,7 @@
 package grpclimit_test
 
 import (
+	"context"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/grpclimit"
 	"github.com/stretchr/testify/assert"
+	"google.golang.org/grpc"
 )
 
 // throttledClient returns a client that uses limit, connected to a server that has none.
@@ -99,8 +101,32 @@ func TestMaxWaitUnderOverload(t *testing.T) {
 
 func TestServerIgnoresMaxWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := inMemoryServer(t, must(grpclimit.New(plans(ratelimit.Every(time.Minute)), grpclimit.WithMaxWait(time.Hour)))).dial(t)
+		c := inMemoryServer(t, must(grpclimit.New(plans(ratelimit.Every(time.Minute)), byPeer, grpclimit.WithMaxWait(time.Hour)))).dial(t)
 		assert.Zero(t, c.call(t.Context(), get, 1))
 		assert.Equal(t, exhausted, c.call(t.Context(), get, 1).code)
+	})
+}
+
+// At twice the limit, calls that need 100 ms of their one-second timeout must still succeed at the limit's rate.
+func TestDefaultMaxWaitUnderOverload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rate, seconds = 50, 30
+		limit := must(grpclimit.New(keyed(ratelimit.PerSecond(rate).WithBurst(1))))
+		invoke := func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
+			time.Sleep(100 * time.Millisecond)
+			return ctx.Err()
+		}
+		var served atomic.Int64
+		var calls sync.WaitGroup
+		for range 2 * rate * seconds {
+			calls.Go(func() {
+				if limit.UnaryClient(withTimeout(t, time.Second), get, nil, nil, nil, invoke) == nil {
+					served.Add(1)
+				}
+			})
+			time.Sleep(time.Second / (2 * rate))
+		}
+		calls.Wait()
+		assert.InDelta(t, rate*seconds, served.Load(), rate)
 	})
 }

@@ -38,6 +38,8 @@ func must[T any](v T, err error) T {
 	return v
 }
 
+var byPeer = grpclimit.WithKey(grpclimit.KeyByPeer())
+
 func keyed(limit ratelimit.Limit) *ratelimit.Keyed { return must(ratelimit.NewKeyed(limit)) }
 
 // plans is like keyed, but returns a Plans to exercise the generic Decider path. Every key except

@@ -14,7 +14,7 @@ import (
 )
 
 func rule(method string, perDay int64, opts ...grpclimit.Option) grpclimit.Rule {
-	return grpclimit.Rule{Method: method, Limiter: keyed(ratelimit.PerDay(perDay)), Options: opts}
+	return grpclimit.Rule{Method: method, Limiter: keyed(ratelimit.PerDay(perDay)), Options: append([]grpclimit.Option{byPeer}, opts...)}
 }
 
 func TestRulePrecedence(t *testing.T) {
@@ -94,8 +94,8 @@ func TestHealthChecksExemptByDefault(t *testing.T) {
 		limit        *grpclimit.Interceptor
 		check, watch codes.Code
 	}{
-		"at the limit":   {limit: must(grpclimit.New(keyed(ratelimit.PerDay(1))))},
-		"store is down":  {limit: must(grpclimit.New(stubDecider{err: errors.New("down")}))},
+		"at the limit":   {limit: must(grpclimit.New(keyed(ratelimit.PerDay(1)), byPeer))},
+		"store is down":  {limit: must(grpclimit.New(stubDecider{err: errors.New("down")}, byPeer))},
 		"no key":         {limit: must(grpclimit.New(keyed(ratelimit.PerDay(9)), grpclimit.WithKey(grpclimit.KeyByMetadata("account"))))},
 		"a rule for all": {limit: must(grpclimit.NewRules(rule("*", 1)))},
 		"its service":    {must(grpclimit.NewRules(rule("/grpc.health.v1.Health/*", 1))), exhausted, exhausted},
@@ -105,4 +105,18 @@ func TestHealthChecksExemptByDefault(t *testing.T) {
 		assert.Equal(t, c.check, check, name)
 		assert.Equal(t, c.watch, watch, name)
 	}
+}
+
+func TestMisspelledRules(t *testing.T) {
+	for method, want := range map[string]string{
+		"/grpc.health.v1.Health/Chek":  "grpc.health.v1.Health has no method Chek",
+		"/grpc.health.v1.Health/check": "has no method check",
+		"/grpc.health.v1.health/*":     "want the service name grpc.health.v1.Health",
+		"/Health/Check":                "want the service name grpc.health.v1.Health",
+	} {
+		_, err := grpclimit.NewRules(rule(method, 1))
+		assert.ErrorContains(t, err, want)
+	}
+	_, err := grpclimit.NewRules(rule("/proxied.v1.Health/Anything", 1))
+	assert.NoError(t, err, "a proxy has no generated code")
 }

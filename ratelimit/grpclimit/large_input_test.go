@@ -57,7 +57,7 @@ func largeCall(name string, key grpclimit.KeyFunc, build func(n int) (method str
 		}
 		ctx := peer.NewContext(metadata.NewIncomingContext(t.Context(), md), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 2)}})
 		call := func() error {
-			_, err := limit.UnaryServer(ctx, nil, &grpc.UnaryServerInfo{FullMethod: method}, func(context.Context, any) (any, error) { return nil, nil })
+			_, err := limit.UnaryServer()(ctx, nil, &grpc.UnaryServerInfo{FullMethod: method}, func(context.Context, any) (any, error) { return nil, nil })
 			return err
 		}
 		_ = call() // use up the limit

@@ -108,7 +108,7 @@ func TestMeterSettlesCallsAndStreams(t *testing.T) {
 			})))
 		incoming := metadata.NewIncomingContext(t.Context(), metadata.Pairs("account", "alice"))
 		unary := func(h func(ctx context.Context) error) {
-			must(limit.UnaryServer(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) { return nil, h(ctx) }))
+			must(limit.UnaryServer()(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) { return nil, h(ctx) }))
 		}
 
 		unary(func(ctx context.Context) error { return grpclimit.SetCost(ctx, 20) })
@@ -119,7 +119,7 @@ func TestMeterSettlesCallsAndStreams(t *testing.T) {
 
 		ctx, cancel := context.WithCancel(incoming)
 		assert.Panics(t, func() {
-			limit.StreamServer(nil, fixedStream{ctx: ctx}, &grpc.StreamServerInfo{FullMethod: upload}, func(_ any, stream grpc.ServerStream) error {
+			limit.StreamServer()(nil, fixedStream{ctx: ctx}, &grpc.StreamServerInfo{FullMethod: upload}, func(_ any, stream grpc.ServerStream) error {
 				cancel()
 				assert.NoError(t, grpclimit.SetCost(stream.Context(), 300))
 				assert.ErrorContains(t, grpclimit.SetCost(stream.Context(), -1), "cost is -1")
@@ -149,7 +149,7 @@ func TestBadMeters(t *testing.T) {
 	assert.NoError(t, grpclimit.SetCost(context.Background(), 1))
 
 	synctest.Test(t, func(t *testing.T) {
-		limit := must(grpclimit.New(keyed(ratelimit.PerHour(100)), grpclimit.WithSlots(slots(-1)), costOfValue))
+		limit := must(grpclimit.New(keyed(ratelimit.PerHour(100)), byPeer, grpclimit.WithSlots(slots(-1)), costOfValue))
 		s := inMemoryServer(t, limit)
 		assert.Equal(t, codes.Unavailable, s.dial(t).call(t.Context(), get, 1).code)
 		assert.Equal(t, codes.InvalidArgument, s.dial(t).call(t.Context(), get, -1).code)
@@ -188,7 +188,7 @@ func TestInnerRejectionRefundsMeters(t *testing.T) {
 		outgoing := must(grpclimit.New(keyed(ratelimit.Paused)))
 		upstream := inMemoryServer(t, new(grpclimit.Interceptor)).dial(t, outgoing.DialOptions()...)
 		incoming := metadata.NewIncomingContext(withTimeout(t, time.Second), metadata.Pairs("account", "outgoing"))
-		must(org.UnaryServer(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
+		must(org.UnaryServer()(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
 			assert.NotEqual(t, codes.OK, upstream.call(ctx, get, 1).code)
 			return nil, nil
 		}))
@@ -204,7 +204,7 @@ func TestPerMeterEstimateAndCost(t *testing.T) {
 	limit := must(grpclimit.New(keyed(ratelimit.Unlimited), byAccount, grpclimit.WithMeter(fixed(8000), input), grpclimit.WithMeter(fixed(500), output)))
 	incoming := metadata.NewIncomingContext(t.Context(), metadata.Pairs("account", "alice"))
 	left := func() [2]int64 { return [2]int64{remaining(input, "alice"), remaining(output, "alice")} }
-	must(limit.UnaryServer(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
+	must(limit.UnaryServer()(incoming, nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
 		assert.Equal(t, [2]int64{2000, 9500}, left())
 		assert.ErrorContains(t, grpclimit.SetMeterCost(ctx, monthly(1), 1), "does not apply to this request")
 		return nil, errors.Join(grpclimit.SetMeterCost(ctx, input, 9000), grpclimit.SetCost(ctx, 200))
@@ -312,7 +312,7 @@ func TestMetersAfterReceiveError(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			month := monthly(1000)
-			limit := must(grpclimit.New(keyed(ratelimit.Unlimited), grpclimit.WithMeter(func(context.Context, string, any) int64 { return 50 }, month)))
+			limit := must(grpclimit.New(keyed(ratelimit.Unlimited), byPeer, grpclimit.WithMeter(func(context.Context, string, any) int64 { return 50 }, month)))
 			drain := func(_ any, stream grpc.ServerStream) error {
 				for range test.errs {
 					_ = stream.RecvMsg(nil)
@@ -320,7 +320,7 @@ func TestMetersAfterReceiveError(t *testing.T) {
 				return nil
 			}
 			stream := &scriptedStream{ctx: peerContext(t, "192.0.2.1:1"), errs: test.errs}
-			require.NoError(t, limit.StreamServer(nil, stream, &grpc.StreamServerInfo{FullMethod: get, IsServerStream: true}, drain))
+			require.NoError(t, limit.StreamServer()(nil, stream, &grpc.StreamServerInfo{FullMethod: get, IsServerStream: true}, drain))
 			assert.Equal(t, test.remaining, remaining(month, "192.0.2.1"), name)
 		})
 	}

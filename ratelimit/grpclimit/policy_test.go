@@ -37,10 +37,10 @@ func TestFailOpenOnlyOnOutage(t *testing.T) {
 		} {
 			broken := failingCharger{healthy, err}
 			for name, limit := range map[string]*grpclimit.Interceptor{
-				"alone":          must(grpclimit.New(broken, grpclimit.WithFailOpen())),
-				"before a meter": must(grpclimit.New(broken, grpclimit.WithFailOpen(), grpclimit.WithMeter(nil, healthy))),
-				"as a meter":     must(grpclimit.New(healthy, grpclimit.WithFailOpen(), grpclimit.WithMeter(nil, broken))),
-				"for messages":   must(grpclimit.New(healthy, grpclimit.WithFailOpen(), grpclimit.WithMessages(broken, 0))),
+				"alone":          must(grpclimit.New(broken, byPeer, grpclimit.WithFailOpen())),
+				"before a meter": must(grpclimit.New(broken, byPeer, grpclimit.WithFailOpen(), grpclimit.WithMeter(nil, healthy))),
+				"as a meter":     must(grpclimit.New(healthy, byPeer, grpclimit.WithFailOpen(), grpclimit.WithMeter(nil, broken))),
+				"for messages":   must(grpclimit.New(healthy, byPeer, grpclimit.WithFailOpen(), grpclimit.WithMessages(broken, 0))),
 			} {
 				assert.Equal(t, want, inMemoryServer(t, limit).dial(t).upload(t.Context(), 1).code, "%v, %s", err, name)
 			}
@@ -51,7 +51,7 @@ func TestFailOpenOnlyOnOutage(t *testing.T) {
 // A result that comes with an error other than ErrDegraded is not a decision.
 func TestAllowedResultWithError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		limit := must(grpclimit.New(stubDecider{Result: ratelimit.Result{Allowed: true}, err: errors.New("down")}))
+		limit := must(grpclimit.New(stubDecider{Result: ratelimit.Result{Allowed: true}, err: errors.New("down")}, byPeer))
 		assert.Equal(t, codes.Unavailable, inMemoryServer(t, limit).dial(t).call(t.Context(), get, 1).code)
 	})
 }
@@ -69,7 +69,7 @@ func TestOneLookupPerCall(t *testing.T) {
 		if want == codes.Unavailable {
 			failure = errors.New("the database is down")
 		}
-		_, err := limit.UnaryServer(t.Context(), nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
+		_, err := limit.UnaryServer()(t.Context(), nil, &grpc.UnaryServerInfo{FullMethod: get}, func(ctx context.Context, _ any) (any, error) {
 			if i == 0 {
 				return nil, grpclimit.Refund(ctx)
 			}

@@ -85,6 +85,9 @@ const (
 	// maxPushback is the largest delay that fits in the trailer, a signed 32-bit count of
 	// milliseconds.
 	maxPushback = math.MaxInt32 * time.Millisecond
+	// maxOpenEndedWait is the longest wait that a call without a deadline is told to sleep through. It
+	// matches httplimit.NewTransport's default.
+	maxOpenEndedWait = time.Minute
 )
 
 // trailer returns the retry pushback trailer (gRFC A6), or nil if the client should use its own
@@ -93,7 +96,8 @@ func (r *rejection) trailer(ctx context.Context) metadata.MD {
 	// Keep the pushback within the deadline. Otherwise the client would sleep until the deadline
 	// and report DeadlineExceeded instead of the rejection.
 	timeLeft := maxPushback
-	if deadline, ok := ctx.Deadline(); ok {
+	deadline, hasDeadline := ctx.Deadline()
+	if hasDeadline {
 		timeLeft = min(timeLeft, time.Until(deadline))
 	}
 	overLimit := r.gate != nil
@@ -102,7 +106,7 @@ func (r *rejection) trailer(ctx context.Context) metadata.MD {
 	switch {
 	case wait == 0:
 		return nil
-	case wait == ratelimit.InfDuration, wait >= timeLeft && overLimit:
+	case wait == ratelimit.InfDuration, wait >= timeLeft && overLimit, wait > maxOpenEndedWait && !hasDeadline:
 		return metadata.MD{pushbackKey: {doNotRetry}}
 	case wait >= timeLeft: // an outage delay is only a guess, and the store may recover sooner
 		return nil

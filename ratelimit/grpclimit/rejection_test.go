@@ -43,7 +43,7 @@ func (c burstScenario) succeeded(t *testing.T, opts ...grpc.ServerOption) int64 
 		limiter := c.limiter()
 		var clients []client
 		for range c.servers {
-			clients = append(clients, inMemoryServer(t, must(grpclimit.New(limiter)), opts...).dial(t, withRetries(c.attempts, c.backoff)))
+			clients = append(clients, inMemoryServer(t, must(grpclimit.New(limiter, byPeer)), opts...).dial(t, withRetries(c.attempts, c.backoff)))
 		}
 		var calls sync.WaitGroup
 		for i := range c.calls {
@@ -93,7 +93,7 @@ func TestPushbackSuccessRate(t *testing.T) {
 // its token becomes available.
 func TestPushbackForSingleClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := inMemoryServer(t, must(grpclimit.New(keyed(ratelimit.Every(time.Second)))))
+		s := inMemoryServer(t, must(grpclimit.New(keyed(ratelimit.Every(time.Second)), byPeer)))
 		c := s.dial(t, withRetries(5, 10*time.Millisecond))
 		start := time.Now()
 		for range 21 {
@@ -108,7 +108,7 @@ func TestPushbackForSingleClient(t *testing.T) {
 // get that time as its pushback.
 func TestPushbackWithSlowLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := inMemoryServer(t, must(grpclimit.New(keyed(ratelimit.PerMinute(1))))).dial(t)
+		c := inMemoryServer(t, must(grpclimit.New(keyed(ratelimit.PerMinute(1)), byPeer))).dial(t)
 		assert.Zero(t, c.call(t.Context(), get, 1))
 		for range 10 {
 			assert.Equal(t, "60000", c.call(t.Context(), get, 1).pushback)
@@ -156,10 +156,10 @@ func TestPushbackUntilNextWindow(t *testing.T) {
 // The length of an outage is unknown, so a call with a short deadline is left to its own backoff
 // instead of being marked as non-retryable.
 func TestOutageWithShortDeadline(t *testing.T) {
-	c := loopbackServer(t, must(grpclimit.New(stubDecider{err: errors.New("down")}))).dial(t)
+	c := loopbackServer(t, must(grpclimit.New(stubDecider{err: errors.New("down")}, byPeer))).dial(t)
 	assert.NotEmpty(t, c.call(withTimeout(t, time.Hour), get, 1).pushback)
 	synctest.Test(t, func(t *testing.T) {
-		s := inMemoryServer(t, must(grpclimit.New(stubDecider{err: errors.New("down")})))
+		s := inMemoryServer(t, must(grpclimit.New(stubDecider{err: errors.New("down")}, byPeer)))
 		o := s.dial(t, withRetries(5, 10*time.Millisecond)).call(withTimeout(t, 900*time.Millisecond), get, 1)
 		assert.Equal(t, codes.Unavailable, o.code)
 		assert.EqualValues(t, 5, s.attempts.Load())
@@ -169,7 +169,7 @@ func TestOutageWithShortDeadline(t *testing.T) {
 // The pushback trailer is a signed 32-bit count of milliseconds, so a delay above about 24 days is
 // sent as "do not retry".
 func TestPushbackOverflow(t *testing.T) {
-	c := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.Every(30*24*time.Hour))))).dial(t)
+	c := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.Every(30*24*time.Hour)), byPeer))).dial(t)
 	assert.Zero(t, c.call(t.Context(), get, 1))
 	assert.Equal(t, "-1", c.call(t.Context(), get, 1).pushback)
 }
@@ -178,7 +178,7 @@ func TestPushbackOverflow(t *testing.T) {
 // that it honored the pushback. gRPC retries only if the server sent no headers before the
 // rejection.
 func TestClientHonorsPushback(t *testing.T) {
-	s := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.Every(100*time.Millisecond)))))
+	s := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.Every(100*time.Millisecond)), byPeer)))
 	c := s.dial(t, grpc.WithDefaultServiceConfig(retryPolicy))
 	assert.Zero(t, c.call(t.Context(), get, 1))
 	assert.Zero(t, c.call(t.Context(), get, 1))
@@ -187,7 +187,7 @@ func TestClientHonorsPushback(t *testing.T) {
 }
 
 func TestNonRetryableRejections(t *testing.T) {
-	s := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.PerDay(2)), costOfValue)))
+	s := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.PerDay(2)), byPeer, costOfValue)))
 	c := s.dial(t, grpc.WithDefaultServiceConfig(retryPolicy))
 	assert.Equal(t, outcome{exhausted, "-1", 0}, c.call(t.Context(), get, 3), "the cost exceeds the burst")
 	assert.Zero(t, c.call(t.Context(), get, 2))
@@ -201,9 +201,25 @@ func TestNonRetryableRejections(t *testing.T) {
 func TestRollingPushback(t *testing.T) {
 	stopped := ratelimit.WithClock(func() time.Duration { return 0 })
 	l := must(ratelimit.NewRolling([]ratelimit.Limit{ratelimit.PerMinute(2)}, stopped))
-	c := loopbackServer(t, must(grpclimit.New(l))).dial(t)
+	c := loopbackServer(t, must(grpclimit.New(l, byPeer))).dial(t)
 	for range 2 {
 		assert.Equal(t, codes.OK, c.call(t.Context(), get, 1).code)
 	}
 	assert.Equal(t, outcome{codes.ResourceExhausted, "60000", time.Minute}, c.call(t.Context(), get, 1))
+}
+
+func TestPushbackForLongWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := inMemoryServer(t, must(grpclimit.New(keyed(ratelimit.Every(30*time.Minute)), byPeer)))
+		c := s.dial(t, grpc.WithDefaultServiceConfig(retryPolicy))
+		start := time.Now()
+		assert.Zero(t, c.call(t.Context(), get, 1))
+		assert.Equal(t, outcome{exhausted, "-1", 30 * time.Minute}, c.call(t.Context(), get, 1))
+		assert.Equal(t, outcome{exhausted, "-1", 30 * time.Minute}, c.upload(t.Context()))
+		assert.Zero(t, time.Since(start))
+
+		assert.Zero(t, c.call(withTimeout(t, time.Hour), get, 1), "a deadline permits a long wait")
+		time.Sleep(29 * time.Minute)
+		assert.Zero(t, c.call(t.Context(), get, 1), "a call without a deadline waits for a minute")
+	})
 }

@@ -15,19 +15,20 @@ import (
 	"github.com/stretchr/testify/assert"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 )
 
 const exhausted = codes.ResourceExhausted
 
 func TestPeerConnectionsShareLimit(t *testing.T) {
-	s := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.PerDay(2)))))
+	s := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.PerDay(2)), byPeer)))
 	assert.Zero(t, s.dial(t).call(t.Context(), get, 1))
 	assert.Zero(t, s.dial(t).upload(t.Context(), 1))
 	for _, o := range []outcome{s.dial(t).call(t.Context(), get, 1), s.dial(t).upload(t.Context(), 1)} {
 		assert.Equal(t, exhausted, o.code)
 		assert.InDelta(t, 12, o.retryInfo.Hours(), 1)
-		assert.Equal(t, fmt.Sprint((o.retryInfo + time.Millisecond - 1).Milliseconds()), o.pushback)
+		assert.Equal(t, "-1", o.pushback)
 	}
 	assert.EqualValues(t, 2, s.handled.Load())
 }
@@ -52,7 +53,7 @@ func TestStoreDown(t *testing.T) {
 		if c.failOpen {
 			opts = append(opts, grpclimit.WithFailOpen())
 		}
-		conn := loopbackServer(t, must(grpclimit.New(c.decider, opts...))).dial(t)
+		conn := loopbackServer(t, must(grpclimit.New(c.decider, append(opts, byPeer)...))).dial(t)
 		for _, o := range []outcome{conn.call(t.Context(), get, 1), conn.upload(t.Context())} {
 			assert.Equal(t, c.want, o.code, c.name)
 			assert.Equal(t, c.decider.err, <-observed, c.name)
@@ -70,7 +71,7 @@ func TestStreamMessageLimit(t *testing.T) {
 		func() ratelimit.Decider { return plans(ratelimit.PerMinute(6).WithBurst(2)) },
 	} {
 		start := func(t *testing.T, maxWait time.Duration) *testServer {
-			return inMemoryServer(t, must(grpclimit.New(keyed(ratelimit.Unlimited), grpclimit.WithMessages(limit(), maxWait), costOfValue)))
+			return inMemoryServer(t, must(grpclimit.New(keyed(ratelimit.Unlimited), byPeer, grpclimit.WithMessages(limit(), maxWait), costOfValue)))
 		}
 		synctest.Test(t, func(t *testing.T) {
 			s := start(t, 0)
@@ -99,9 +100,9 @@ func TestFastPathMatchesGeneralPath(t *testing.T) {
 		var seen [2][]outcome
 		for i, opts := range [][]grpclimit.Option{nil, {costOfValue}} {
 			k := must(ratelimit.NewKeyed(ratelimit.PerMinute(1), ratelimit.WithMaxKeys(2)))
-			limit := must(grpclimit.New(k, opts...))
+			limit := must(grpclimit.New(k, append(opts, byPeer)...))
 			for _, addr := range []string{"192.0.2.1:1", "[::ffff:192.0.2.1]:2", "[2001:db8::1%eth0]:1", "[2001:db8::2]:1", "192.0.2.2:1"} {
-				_, err := limit.UnaryServer(peerContext(t, addr), nil, info, noopHandler)
+				_, err := limit.UnaryServer()(peerContext(t, addr), nil, info, noopHandler)
 				o := outcomeOf(err, nil)
 				o.retryInfo = o.retryInfo.Round(time.Second)
 				seen[i] = append(seen[i], o)
@@ -116,10 +117,11 @@ func TestFastPathMatchesGeneralPath(t *testing.T) {
 }
 
 func TestAllowedCallAllocations(t *testing.T) {
-	limit := must(grpclimit.New(keyed(ratelimit.PerHour(1000))))
+	limit := must(grpclimit.New(keyed(ratelimit.PerHour(1000)), byPeer))
 	ctx := peerContext(t, "[2001:db8::1]:1")
 	info := &grpc.UnaryServerInfo{FullMethod: get}
-	assert.Zero(t, testing.AllocsPerRun(100, func() { limit.UnaryServer(ctx, nil, info, noopHandler) }))
+	intercept := limit.UnaryServer()
+	assert.Zero(t, testing.AllocsPerRun(100, func() { intercept(ctx, nil, info, noopHandler) }))
 }
 
 func peerContext(t *testing.T, addr string) context.Context {
@@ -129,7 +131,30 @@ func peerContext(t *testing.T, addr string) context.Context {
 func noopHandler(context.Context, any) (any, error) { return nil, nil }
 
 func TestZeroCostCallDuringOutage(t *testing.T) {
-	c := loopbackServer(t, must(grpclimit.New(stubDecider{err: errors.New("down")}, costOfValue))).dial(t)
+	c := loopbackServer(t, must(grpclimit.New(stubDecider{err: errors.New("down")}, byPeer, costOfValue))).dial(t)
 	assert.Zero(t, c.call(t.Context(), get, 0))
 	assert.Equal(t, codes.Unavailable, c.call(t.Context(), get, 1).code)
+}
+
+func TestServerWithoutKey(t *testing.T) {
+	k := keyed(ratelimit.PerDay(1))
+	for method, limit := range map[string]*grpclimit.Interceptor{
+		"*": must(grpclimit.New(k)),
+		put: must(grpclimit.NewRules(rule("*", 1), grpclimit.Rule{Method: put, Limiter: k})),
+	} {
+		want := fmt.Sprintf("grpclimit: the limit for %q has no key, which a server needs: set WithKey to KeyByPeer(your proxies' subnets), "+
+			"to KeyByPeer() if clients connect directly, or to KeyByMetadata or a function that returns the account", method)
+		assert.PanicsWithValue(t, want, func() { limit.ServerOptions() })
+		assert.PanicsWithValue(t, want, func() { limit.UnaryServer() })
+		assert.PanicsWithValue(t, want, func() { limit.StreamServer() })
+		assert.NotPanics(t, func() { limit.DialOptions() })
+	}
+}
+
+// A private peer may be a sidecar or a client behind a NAT, so its forwarding metadata is neither trusted
+// nor an error.
+func TestPrivatePeerWithForwardingMetadata(t *testing.T) {
+	c := loopbackServer(t, must(grpclimit.New(keyed(ratelimit.PerDay(1)), byPeer))).dial(t)
+	assert.Zero(t, c.call(metadata.AppendToOutgoingContext(t.Context(), "x-forwarded-for", "203.0.113.1"), get, 1))
+	assert.Equal(t, exhausted, c.call(metadata.AppendToOutgoingContext(t.Context(), "x-forwarded-for", "203.0.113.2"), get, 1).code)
 }

@@ -17,7 +17,7 @@ import (
 
 func newRules(t *testing.T, rules ...httplimit.Rule) *httplimit.Middleware {
 	t.Helper()
-	m, err := httplimit.NewRules(rules...)
+	m, err := rulesByIP(rules...)
 	require.NoError(t, err)
 	return m
 }

@@ -77,7 +77,7 @@ var largeInputs = []testkit.LargeInput{
 func largePath(name, prefix, unit string) testkit.LargeInput {
 	return testkit.LargeInput{Name: name, N: 10_000, Prepare: func(t testing.TB, n int) (int, func() error) {
 		paused := keyed(t, ratelimit.Paused)
-		m, err := httplimit.NewRules(
+		m, err := rulesByIP(
 			httplimit.Rule{Pattern: "/", Limiter: paused},
 			httplimit.Rule{Pattern: "GET /projects/{id}/{tab}", Limiter: paused},
 		)

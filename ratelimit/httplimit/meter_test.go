@@ -352,10 +352,10 @@ func TestBadMeters(t *testing.T) {
 		"meter 1 is nil":                        {httplimit.WithMeter(nil, m.tokens, nil)},
 		"number of meters is 17":                {httplimit.WithMeter(nil, make([]ratelimit.Charger, 17)...)},
 	} {
-		_, err := httplimit.New(m.requests, opts...)
+		_, err := newByIP(m.requests, opts...)
 		assert.ErrorContains(t, err, want)
 	}
-	_, err := httplimit.New(onlyDecider{m.requests}, slots)
+	_, err := newByIP(onlyDecider{m.requests}, slots)
 	assert.ErrorContains(t, err, "must implement Refunder")
 
 	two := keyed(t, ratelimit.PerSecond(5), ratelimit.PerMinute(9))

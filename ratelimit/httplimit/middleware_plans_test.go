@@ -40,7 +40,7 @@ func TestPerCustomerPlans(t *testing.T) {
 	assert.Equal(t, 401, w.Code, "a customer without a plan must be rejected, even with WithFailOpen")
 	assert.Contains(t, w.Body.String(), "ratelimit: key has no plan")
 	assert.Equal(t, 401, get(h, "/").Code)
-	_, err = httplimit.New(customers, httplimit.WithKeyStatus(200))
+	_, err = newByIP(customers, httplimit.WithKeyStatus(200))
 	assert.EqualError(t, err, "httplimit: WithKeyStatus is 200, want 400 to 499")
 }
 
@@ -186,8 +186,8 @@ type quotaWithoutContext struct{ ratelimit.Charger }
 func (quotaWithoutContext) QuotaOf(string) ratelimit.Quota { return ratelimit.Quota{} }
 
 func TestLookupMethodWithoutContext(t *testing.T) {
-	_, err := httplimit.New(limitsWithoutContext{})
+	_, err := newByIP(limitsWithoutContext{})
 	assert.ErrorContains(t, err, "method LimitsOf of httplimit_test.limitsWithoutContext must take a context")
-	_, err = httplimit.New(keyed(t, ratelimit.PerHour(1)), httplimit.WithMeter(nil, quotaWithoutContext{}))
+	_, err = newByIP(keyed(t, ratelimit.PerHour(1)), httplimit.WithMeter(nil, quotaWithoutContext{}))
 	assert.ErrorContains(t, err, "method QuotaOf of httplimit_test.quotaWithoutContext must take a context")
 }

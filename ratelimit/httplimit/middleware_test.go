@@ -27,9 +27,24 @@ func keyed(t testing.TB, limits ...ratelimit.Limit) *ratelimit.Keyed {
 	return k
 }
 
+// newByIP is like httplimit.New, but keys requests by IP address unless opts has another key.
+func newByIP(d ratelimit.Decider, opts ...httplimit.Option) (*httplimit.Middleware, error) {
+	return httplimit.New(d, append([]httplimit.Option{httplimit.WithKey(httplimit.KeyByIP())}, opts...)...)
+}
+
+// rulesByIP does the same for httplimit.NewRules.
+func rulesByIP(rules ...httplimit.Rule) (*httplimit.Middleware, error) {
+	var withKeys []httplimit.Rule
+	for _, rule := range rules {
+		rule.Options = append([]httplimit.Option{httplimit.WithKey(httplimit.KeyByIP())}, rule.Options...)
+		withKeys = append(withKeys, rule)
+	}
+	return httplimit.NewRules(withKeys...)
+}
+
 func middleware(t testing.TB, d ratelimit.Decider, opts ...httplimit.Option) *httplimit.Middleware {
 	t.Helper()
-	m, err := httplimit.New(d, opts...)
+	m, err := newByIP(d, opts...)
 	require.NoError(t, err)
 	return m
 }

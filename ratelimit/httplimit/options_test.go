@@ -24,17 +24,17 @@ func TestBadOptions(t *testing.T) {
 		`httplimit: name of policy 0 is "", want printable ASCII`:                {httplimit.WithPolicy("")},
 		"httplimit: WithoutHeaders and WithLegacyHeaders are mutually exclusive": {httplimit.WithoutHeaders(), httplimit.WithLegacyHeaders()},
 	} {
-		_, err := httplimit.New(d, opts...)
+		_, err := httplimit.New(d, append(opts, httplimit.WithKey(httplimit.KeyByIP()))...)
 		assert.EqualError(t, err, want)
 	}
-	_, err := httplimit.New(nil)
+	_, err := newByIP(nil)
 	assert.EqualError(t, err, "httplimit: limiter is nil, want a Decider")
 	var none *ratelimit.Keyed
-	_, err = httplimit.New(none)
+	_, err = newByIP(none)
 	assert.EqualError(t, err, "httplimit: limiter is a nil *ratelimit.Keyed, want a non-nil Decider")
-	_, err = httplimit.NewRules(httplimit.Rule{Pattern: "/", Limiter: none})
+	_, err = rulesByIP(httplimit.Rule{Pattern: "/", Limiter: none})
 	assert.ErrorContains(t, err, "limiter is a nil *ratelimit.Keyed, want a non-nil Decider")
-	_, err = httplimit.New(d, httplimit.WithSoft(ratelimit.Limit{}))
+	_, err = newByIP(d, httplimit.WithSoft(ratelimit.Limit{}))
 	assert.ErrorIs(t, err, ratelimit.ErrInvalidLimit)
 	var zero httplimit.Middleware
 	assert.Equal(t, http.StatusOK, get(zero.Handler(&recordingHandler{}), "/").Code)
@@ -46,6 +46,6 @@ func TestWithPolicyWithoutNames(t *testing.T) {
 	require.NoError(t, err)
 	plans, err := ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return plan, nil })
 	require.NoError(t, err)
-	_, err = httplimit.New(plans, httplimit.WithPolicy([]string{}...))
+	_, err = newByIP(plans, httplimit.WithPolicy([]string{}...))
 	require.NoError(t, err)
 }

@@ -100,7 +100,7 @@ func TestBusyRejectionHoldsNoSlot(t *testing.T) {
 
 // An ambiguous path passes one rule before another rejects it.
 func TestRejectionHoldsNoSlotOfEarlierRule(t *testing.T) {
-	m, err := httplimit.NewRules(
+	m, err := rulesByIP(
 		httplimit.Rule{Pattern: "/open/", Limiter: scriptedLimiter{}, Options: []httplimit.Option{httplimit.WithConcurrency(1), withOneSlot(t)}},
 		httplimit.Rule{Pattern: "/closed", Limiter: keyed(t, ratelimit.Paused)},
 	)

@@ -46,7 +46,7 @@ var servers = map[string]func(*testing.T, *httplimit.Middleware, handler) string
 		return serve(t, router)
 	},
 	"fiber": func(t *testing.T, limit *httplimit.Middleware, h handler) string {
-		app := fiber.New(fiber.Config{CaseSensitive: true, StrictRouting: true})
+		app := fiber.New()
 		Fiber(app, limit)
 		app.Get("/users/:id", func(c fiber.Ctx) error { return c.SendString(h(c.Context(), c, c.Params("id"))) })
 		return serveFiber(t, app)
@@ -92,7 +92,7 @@ func TestRejectedRequestsSkipHandler(t *testing.T) {
 			var handled atomic.Int64
 			// In echo, a trailing parameter also matches slashes, so "GET /users/:id" would be too
 			// narrow.
-			limit := must(httplimit.NewRules(httplimit.Rule{Pattern: "GET /users/*", Limiter: perDay(1)}))
+			limit := must(httplimit.NewRules(httplimit.Rule{Pattern: "GET /users/*", Limiter: perDay(1), Key: httplimit.KeyByIP()}))
 			url := start(t, limit, func(_, _ context.Context, id string) string {
 				handled.Add(1)
 				return id
@@ -124,7 +124,7 @@ func TestConcurrencyLimit(t *testing.T) {
 			running := make(chan bool)
 			finish := make(chan bool)
 			first := make(chan int)
-			url := start(t, must(httplimit.New(perDay(100), httplimit.WithConcurrency(1))), func(_, _ context.Context, id string) string {
+			url := start(t, must(httplimit.New(perDay(100), httplimit.WithKey(httplimit.KeyByIP()), httplimit.WithConcurrency(1))), func(_, _ context.Context, id string) string {
 				if id == "slow" {
 					close(running)
 					<-finish
@@ -146,7 +146,7 @@ func TestConcurrencyLimit(t *testing.T) {
 func TestRefund(t *testing.T) {
 	for name, start := range servers {
 		t.Run(name, func(t *testing.T) {
-			url := start(t, must(httplimit.New(perDay(1))), func(requestCtx, frameworkCtx context.Context, id string) string {
+			url := start(t, must(httplimit.New(perDay(1), httplimit.WithKey(httplimit.KeyByIP()))), func(requestCtx, frameworkCtx context.Context, id string) string {
 				if frameworkCtx != nil {
 					assert.ErrorIs(t, httplimit.Refund(frameworkCtx), httplimit.ErrNoMiddleware)
 				}

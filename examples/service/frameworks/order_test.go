@@ -25,7 +25,7 @@ func TestTimeoutHandlerOutside(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tokens := tokenQuota(10_000)
 		slots := must(ratelimit.NewSlots(func(context.Context, string) (int, error) { return 1, nil }))
-		limit := must(httplimit.New(perDay(100), httplimit.WithSlots(slots), httplimit.WithMeter(nil, tokens)))
+		limit := must(httplimit.New(perDay(100), httplimit.WithKey(httplimit.KeyByIP()), httplimit.WithSlots(slots), httplimit.WithMeter(nil, tokens)))
 		slow := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			time.Sleep(time.Minute)
 			assert.NoError(t, httplimit.SetCost(r.Context(), 1000))
@@ -43,7 +43,7 @@ func TestTimeoutHandlerOutside(t *testing.T) {
 
 func TestLimitBeforeRealIP(t *testing.T) {
 	router := chi.NewRouter()
-	Chi(router, must(httplimit.New(perDay(1))))
+	Chi(router, must(httplimit.New(perDay(1), httplimit.WithKey(httplimit.KeyByIP()))))
 	//lint:ignore SA1019 existing programs still use it
 	router.Use(middleware.RealIP)
 	router.Get("/", func(http.ResponseWriter, *http.Request) {})
@@ -89,7 +89,7 @@ func TestRefundFromErrorHandler(t *testing.T) {
 		},
 	} {
 		tokens := tokenQuota(100_000)
-		limit := must(httplimit.New(perDay(1), httplimit.WithMeter(func(*http.Request) int64 { return 4096 }, tokens)))
+		limit := must(httplimit.New(perDay(1), httplimit.WithKey(httplimit.KeyByIP()), httplimit.WithMeter(func(*http.Request) int64 { return 4096 }, tokens)))
 		url := start(limit, func(ctx context.Context) {
 			assert.Equal(t, int64(4096), used(tokens, "127.0.0.1"), name)
 			assert.NoError(t, httplimit.Refund(ctx), name)

@@ -81,7 +81,7 @@ func TestPushback(t *testing.T) {
 		// Each of the four retries can wait for the next token plus the 5 s horizon. The last three
 		// also add jitter.
 		interval := limit.Period / time.Duration(limit.Events)
-		return withMaxLatency(4*(interval+5*time.Second)+(2+4+8)*time.Second, callGRPC(t, w, interceptor.UnaryServer))
+		return withMaxLatency(4*(interval+5*time.Second)+(2+4+8)*time.Second, callGRPC(t, w, interceptor.UnaryServer()))
 	}
 	plain := func(t *testing.T, w *curves.World, limit ratelimit.Limit) curves.Program {
 		keyed := newKeyed(t, limit)

@@ -144,7 +144,7 @@ func TestSequentialClientWithOneSlot(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := store{new(curves.World), roundTrip}
 			estimate := func(*http.Request) int64 { return 100 }
-			limit, err := httplimit.New(remoteMeter{s, unlimited(t)}, httplimit.WithSlots(s.newSlots(t, 1)),
+			limit, err := httplimit.New(remoteMeter{s, unlimited(t)}, httplimit.WithKey(httplimit.KeyByIP()), httplimit.WithSlots(s.newSlots(t, 1)),
 				httplimit.WithMeter(estimate, remoteMeter{s, unlimited(t)}, remoteMeter{s, unlimited(t)}))
 			require.NoError(t, err)
 			responses := make(chan bool)

@@ -43,7 +43,7 @@ func CheckKeys(limiters ...ratelimit.Decider) error {
 	return nil
 }
 
-// CheckRules is like CheckKeys, for rules that use the same key function. Such rules may share
+// CheckRules is like CheckKeys, for the rules of one middleware. Rules may share
 // state if their limits are equal. Limiters with per-key or unknown limits are not checked.
 func CheckRules(limiters ...ratelimit.Decider) error {
 	for i, a := range limiters {
