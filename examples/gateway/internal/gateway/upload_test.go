@@ -43,15 +43,17 @@ func TestUploadAfterResponseHeaders(t *testing.T) {
 		n, err := io.Copy(io.Discard, r.Body)
 		fmt.Fprint(w, n, " ", err)
 	})
-	for _, size := range []int{1, 100 << 10, 4 << 20} {
-		data := strings.Repeat("x", size)
-		for _, body := range []io.Reader{strings.NewReader(data), io.MultiReader(strings.NewReader(data))} { // the second is chunked
-			resp, err := f.server.Client().Post(f.server.URL, "text/plain", body)
-			require.NoError(t, err)
+	for _, size := range []int{2, 100 << 10, 4 << 20} {
+		rest := strings.Repeat("x", size-1)
+		for _, c := range []struct{ first, rest string }{
+			{fmt.Sprintf("Content-Length: %d\r\n\r\nx", size), rest},
+			{"Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n", fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(rest), rest)},
+		} {
+			conn, resp := f.rawRequest("POST / HTTP/1.1\r\nHost: a\r\n" + c.first)
+			io.WriteString(conn, c.rest)
 			got, err := io.ReadAll(resp.Body)
-			resp.Body.Close()
-			assert.NoError(t, err)
-			assert.Equal(t, fmt.Sprint(size, " <nil>"), string(got))
+			assert.NoError(t, err, c.first)
+			assert.Equal(t, fmt.Sprint(size, " <nil>"), string(got), c.first)
 		}
 	}
 }
