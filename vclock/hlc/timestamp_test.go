@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"math/big"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -118,7 +119,14 @@ func TestTimestampScan(t *testing.T) {
 		require.NoError(t, got.Scan(src))
 		require.Equal(t, want, got, "%T %[1]v", src)
 	}
-	for _, src := range []any{nil, int64(-1), 1.5, "", "soon", "647525501200000g"} {
+	// Some drivers return other types for a numeric column.
+	type number string
+	for _, src := range []any{want, number(fmt.Sprint(uint64(want))), new(big.Int).SetUint64(uint64(want))} {
+		var got hlc.Timestamp
+		require.NoError(t, got.Scan(src))
+		require.Equal(t, want, got, "%T %[1]v", src)
+	}
+	for _, src := range []any{nil, int64(-1), 1.5, float64(want), time.Time{}, "", "soon", "647525501200000g"} {
 		got := want
 		require.ErrorContains(t, got.Scan(src), "hlc: corrupt encoding", "%T %[1]v", src)
 		require.Equal(t, want, got)
