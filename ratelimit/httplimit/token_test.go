@@ -16,6 +16,7 @@ import (
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // tokenClients returns a client of each kind that sends its requests through next.
@@ -175,6 +176,21 @@ func TestTokenOrigins(t *testing.T) {
 	}
 }
 
+// A caller sets a trailer's value while the transport reads the body.
+func TestTokenWithTrailer(t *testing.T) {
+	var r *http.Request
+	batch, retrying := tokenClients(roundTripFunc(func(sent *http.Request) (*http.Response, error) {
+		r.Trailer.Set("Checksum", "1")
+		assert.Equal(t, "1", sent.Trailer.Get("Checksum"))
+		return responseWith(http.StatusOK), nil
+	}), httplimit.WithToken("http://api", fixedToken("a")))
+	for _, client := range []*http.Client{batch, retrying} {
+		r = requestTo(t, http.MethodPost, "http://api/")
+		r.Trailer = http.Header{"Checksum": nil}
+		assert.True(t, succeeds(client, r))
+	}
+}
+
 func TestTokenWithInvalidArguments(t *testing.T) {
 	unreachable := roundTripFunc(func(*http.Request) (*http.Response, error) { return nil, errors.New("request was sent") })
 	check := func(option httplimit.TransportOption, want string) {
@@ -182,8 +198,14 @@ func TestTokenWithInvalidArguments(t *testing.T) {
 		assert.ErrorContains(t, callAPI(t.Context(), batch), want)
 		assert.ErrorContains(t, callAPI(t.Context(), retrying), want)
 	}
-	for _, origin := range []string{"", "api", "api:443", "ftp://api", "https://", "https://api/v1", "https://api?a", "https://ann@api", "https://*.api", "https://api:x"} {
+	for _, origin := range []string{"", "api", "api:443", "ftp://api", "https://", "https://api/v1", "https://*.api", "https://api:x"} {
 		check(httplimit.WithToken(origin, fixedToken("a")), `origin passed to WithToken is "`+origin+`"`)
+	}
+	for _, origin := range []string{"https://secret@api", "https://ann:secret@api:x", "https://api?token=secret"} {
+		_, retrying := tokenClients(unreachable, httplimit.WithToken(origin, fixedToken("a")))
+		err := callAPI(t.Context(), retrying)
+		require.ErrorContains(t, err, "origin passed to WithToken has user information or a query")
+		assert.NotContains(t, err.Error(), "secret")
 	}
 	check(httplimit.WithToken("http://api", nil), "must not be nil")
 	check(nil, "nil")

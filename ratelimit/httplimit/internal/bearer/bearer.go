@@ -40,10 +40,14 @@ func originOf(u *url.URL) origin {
 
 // Add sets the token function for an origin, such as "https://api.example.com".
 func (s *Sources) Add(rawOrigin string, token func(context.Context) (string, error)) error {
+	const want = `want only a scheme, host and optional port, such as "https://api.example.com"`
+	if strings.ContainsAny(rawOrigin, "@?") { // omit the value, which may hold a credential
+		return errors.New("httplimit: origin passed to WithToken has user information or a query, " + want)
+	}
 	u, err := url.Parse(strings.TrimSpace(rawOrigin))
 	if err != nil || defaultPorts[u.Scheme] == "" || u.Hostname() == "" || strings.Contains(u.Host, "*") ||
-		u.User != nil || u.Path != "" && u.Path != "/" || u.RawQuery != "" || u.Fragment != "" {
-		return fmt.Errorf(`httplimit: origin passed to WithToken is %q, want only a scheme, host and optional port, such as "https://api.example.com"`, rawOrigin)
+		u.Path != "" && u.Path != "/" || u.Fragment != "" {
+		return fmt.Errorf("httplimit: origin passed to WithToken is %q, %s", rawOrigin, want)
 	}
 	if token == nil {
 		return errors.New("httplimit: function passed to WithToken must not be nil")
@@ -79,10 +83,11 @@ func (s *Sources) Authorize(r *http.Request, timeout time.Duration) (*http.Reque
 	if token = strings.TrimSpace(token); token == "" {
 		return nil, errors.New("httplimit: function passed to WithToken returned an empty token")
 	}
-	r = r.Clone(r.Context())
-	if r.Header == nil {
-		r.Header = http.Header{}
+	authorized := r.Clone(r.Context())
+	authorized.Trailer = r.Trailer // the caller fills it in while the body is being read
+	if authorized.Header == nil {
+		authorized.Header = http.Header{}
 	}
-	r.Header.Set("Authorization", "Bearer "+token)
-	return r, nil
+	authorized.Header.Set("Authorization", "Bearer "+token)
+	return authorized, nil
 }
