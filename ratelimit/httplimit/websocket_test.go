@@ -98,6 +98,30 @@ func TestWebSocketWithoutEnforcedSlots(t *testing.T) {
 	}
 }
 
+// Some logging middlewares forward Hijack only if the writer has all of an HTTP/1 writer's methods.
+func TestWebSocketWriterMethods(t *testing.T) {
+	accept := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		full, ok := w.(interface {
+			http.Flusher
+			http.Hijacker
+			io.ReaderFrom
+			CloseNotify() <-chan bool
+		})
+		if assert.True(t, ok, "%T lacks a method", w) {
+			assert.NotNil(t, full.CloseNotify())
+		}
+		acceptSocket(w).Close()
+	})
+	for _, limit := range []*httplimit.Middleware{
+		middleware(t, keyed(t, ratelimit.Unlimited), withOneSlot(t)),
+		middleware(t, keyed(t, ratelimit.Paused), httplimit.WithOnDeny(accept)),
+	} {
+		open, returned := socketServer(t, limit.Handler(accept))
+		open("/")
+		<-returned
+	}
+}
+
 // lazyWriter is like gin's ResponseWriter, whose WriteHeader only records the status.
 type lazyWriter struct {
 	http.ResponseWriter

@@ -2,12 +2,14 @@ package httplimit
 
 import (
 	"bufio"
+	"io"
 	"net"
 	"net/http"
 )
 
 // wrappedWriter forwards the optional methods that handlers look for with a type assertion, and records
-// the connection that a handler hijacks.
+// the connection that a handler hijacks. It has CloseNotify and ReadFrom because some logging middlewares
+// hide Hijack unless a writer has both.
 type wrappedWriter struct {
 	http.ResponseWriter
 	hijacked net.Conn
@@ -27,6 +29,15 @@ func (w *wrappedWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
 		w.hijacked = conn
 	}
 	return conn, buffers, err
+}
+
+func (w *wrappedWriter) ReadFrom(r io.Reader) (int64, error) { return io.Copy(w.ResponseWriter, r) }
+
+func (w *wrappedWriter) CloseNotify() <-chan bool {
+	if notifier, ok := w.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok {
+		return notifier.CloseNotify()
+	}
+	return nil
 }
 
 // WriteHeaderNow sends the status that gin's writer has only recorded. coder/websocket calls it before
@@ -66,6 +77,11 @@ func (s *statusWriter) WriteHeader(status int) {
 func (s *statusWriter) Write(b []byte) (int, error) {
 	s.writeDefault()
 	return s.ResponseWriter.Write(b)
+}
+
+func (s *statusWriter) ReadFrom(r io.Reader) (int64, error) {
+	s.writeDefault()
+	return s.wrappedWriter.ReadFrom(r)
 }
 
 func (s *statusWriter) FlushError() error {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,6 +26,7 @@ func TestCustomResponseStatus(t *testing.T) {
 	}{
 		"nothing": {respond: func(http.ResponseWriter) {}},
 		"body":    {respond: func(w http.ResponseWriter) { io.WriteString(w, "slow down") }},
+		"copy":    {respond: func(w http.ResponseWriter) { io.CopyN(w, strings.NewReader("slow down"), 4) }},
 		"flush":   {respond: func(w http.ResponseWriter) { w.(http.Flusher).Flush() }},
 		"1xx":     {respond: func(w http.ResponseWriter) { w.WriteHeader(http.StatusEarlyHints) }},
 		"controller": {respond: func(w http.ResponseWriter) {
