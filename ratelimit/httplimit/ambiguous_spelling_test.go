@@ -46,12 +46,17 @@ func TestRulesForFoldedPaths(t *testing.T) {
 	}
 }
 
-// Uppercase letters in an ID must not cause a second lookup.
-func TestUppercaseIDAllocations(t *testing.T) {
-	h := newRules(t, httplimit.Rule{Pattern: "/users/{id}", Limiter: keyed(t, ratelimit.Unlimited)}).Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+// Neither uppercase letters in an ID nor a trailing slash that cannot change the match may cause a second lookup.
+func TestUnfoldedPathAllocations(t *testing.T) {
+	var rules []httplimit.Rule
+	for _, pattern := range []string{"/users/{id}", "/docs/", "/docs/search"} {
+		rules = append(rules, httplimit.Rule{Pattern: pattern, Limiter: keyed(t, ratelimit.Unlimited)})
+	}
+	h := newRules(t, rules...).Handler(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	allocations := func(path string) float64 {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
 		return testing.AllocsPerRun(100, func() { h.ServeHTTP(w, r) })
 	}
 	assert.LessOrEqual(t, allocations("/users/Ann"), allocations("/users/ann")+1)
+	assert.LessOrEqual(t, allocations("/docs/intro/"), allocations("/docs/intro")+1)
 }
