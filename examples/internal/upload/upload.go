@@ -10,6 +10,7 @@ package upload
 import (
 	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 )
 
@@ -17,12 +18,14 @@ import (
 type Body struct {
 	body              io.Reader
 	http1             bool
+	expectsContinue   bool
 	started, finished atomic.Bool
 }
 
 // Track returns a Body to forward in place of r.Body.
 func Track(r *http.Request) *Body {
 	b := &Body{body: r.Body, http1: r.ProtoMajor == 1}
+	b.expectsContinue = r.ProtoAtLeast(1, 1) && strings.EqualFold(r.Header.Get("Expect"), "100-continue")
 	b.finished.Store(r.ContentLength == 0)
 	return b
 }
@@ -52,8 +55,21 @@ func (b *Body) Started() bool { return b.started.Load() }
 // unfinished, it lets it continue, and makes this response the connection's last. Reusing the connection
 // would mean waiting for the rest of the upload, which the client may never send.
 func (b *Body) BeforeResponse(w http.ResponseWriter, status int) {
-	if b.http1 && !b.finished.Load() && status != http.StatusSwitchingProtocols {
-		_ = http.NewResponseController(w).EnableFullDuplex() // net/http's writers all support it
-		w.Header().Set("Connection", "close")
+	if !b.http1 || b.finished.Load() || status == http.StatusSwitchingProtocols {
+		return
 	}
+	if b.expectsContinue {
+		if status < http.StatusMultipleChoices {
+			w.WriteHeader(http.StatusContinue) // the first Read also sends one, but only if it precedes the response
+		}
+		closeGracefully(w)
+	}
+	_ = http.NewResponseController(w).EnableFullDuplex() // net/http's writers all support it
+	w.Header().Set("Connection", "close")
+}
+
+// closeGracefully gives the client time to read the response before the unread upload resets the connection.
+// net/http does that by itself unless the request has an Expect header, and always after an oversized body.
+func closeGracefully(w http.ResponseWriter) {
+	_, _ = io.ReadAll(http.MaxBytesReader(w, io.NopCloser(strings.NewReader("x")), 0))
 }

@@ -78,6 +78,30 @@ func TestResponseDuringOpenUpload(t *testing.T) {
 	}
 }
 
+// curl sends "Expect: 100-continue" with a large upload. An early response must neither leave the client
+// waiting to send its body, nor be lost to a connection reset.
+func TestEarlyResponseWithExpect(t *testing.T) {
+	const size = 4 << 20
+	f := newFixture(t, options{}, noRules, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/denied" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		respondEarly(w, http.StatusOK)
+		n, _ := io.Copy(io.Discard, r.Body)
+		fmt.Fprint(w, n)
+	})
+	f.server.Client().Timeout = 30 * time.Second
+	f.server.Client().Transport.(*http.Transport).ExpectContinueTimeout = time.Minute
+	body := strings.Repeat("x", size)
+	for range 10 {
+		resp, _ := f.do("POST", "/denied", body, "Expect", "100-continue")
+		assert.Equal(t, http.StatusUnauthorized, resp.StatusCode)
+		_, got := f.do("POST", "/", body, "Expect", "100-continue")
+		assert.Equal(t, fmt.Sprint(size), got)
+	}
+}
+
 func TestConnectionReuseAfterUpload(t *testing.T) {
 	f := newFixture(t, options{}, noRules, echo("a"))
 	for _, framing := range []string{"Transfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n", "Content-Length: 1\r\n\r\nx", "\r\n"} {
