@@ -13,6 +13,8 @@ import (
 	"os/signal"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/redis/go-redis/v9"
 )
 
@@ -83,28 +85,37 @@ func (o options) runStep(ctx context.Context, out io.Writer) error {
 	db := new(database)
 	db.rows.Store("tea", "$4")
 
-	var urls balancer
+	var urls, adminURLs balancer
 	for range o.instances {
 		// Failing fast keeps an -outage run shorter than the cache's two-second staleness bound.
 		client := redis.NewClient(&redis.Options{Addr: store.Addr(), ContextTimeoutEnabled: true, DialerRetries: 1})
 		defer client.Close()
-		handler, err := steps[o.step](db, client)
+		registry := prometheus.NewRegistry()
+		handler, err := steps[o.step](db, client, registry)
 		if err != nil {
 			return err
 		}
 		server := httptest.NewServer(handler)
 		defer server.Close()
 		urls = append(urls, server.URL)
+		admin := httptest.NewServer(promhttp.HandlerFor(registry, promhttp.HandlerOpts{})) // not on the customers' port
+		defer admin.Close()
+		adminURLs = append(adminURLs, admin.URL)
 	}
 	if o.outage {
 		store.Close()
 	}
 
-	if err := o.report(ctx, out, urls, db); err != nil || !o.stay {
+	if err := o.report(ctx, out, urls, adminURLs, db); err != nil || !o.stay {
 		return err
 	}
 	for _, url := range urls {
 		fmt.Fprintf(out, "curl -i -H 'Account: eve' %s/prices/tea\n", url)
+	}
+	if o.step == len(steps)-1 {
+		for _, url := range adminURLs {
+			fmt.Fprintf(out, "curl %s/metrics\n", url)
+		}
 	}
 	<-ctx.Done()
 	return nil

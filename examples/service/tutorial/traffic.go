@@ -52,7 +52,7 @@ func (b balancer) read(ctx context.Context, customer string, times int) (string,
 }
 
 // report sends the tutorial's traffic and prints the results.
-func (o options) report(ctx context.Context, out io.Writer, b balancer, db *database) error {
+func (o options) report(ctx context.Context, out io.Writer, b, admin balancer, db *database) error {
 	for _, c := range []struct {
 		name  string
 		times int
@@ -67,7 +67,7 @@ func (o options) report(ctx context.Context, out io.Writer, b balancer, db *data
 
 	switch {
 	case o.step == len(steps)-1:
-		return b.printMetrics(ctx, out)
+		return admin.printMetrics(ctx, out)
 	case o.instances > 1 && !o.outage:
 		return b.changePrice(ctx, out)
 	}
