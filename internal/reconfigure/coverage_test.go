@@ -60,6 +60,10 @@ var packages = []struct {
 			"NewPlan", "WithPrefix",
 			// These only control calls to Redis, and what happens if they fail.
 			"WithTimeout", "WithoutBatching", "WithFailOpen", "WithFallback", "WithErrorHandler",
+			// This only affects the running process.
+			"Interactive",
+			// These are rolling windows with their own keys and a fixed period, which NewRolling covers.
+			"RequestsPerDay", "TokensPerDay",
 		},
 	},
 }

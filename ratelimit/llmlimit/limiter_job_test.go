@@ -1,8 +1,11 @@
 package llmlimit_test
 
 import (
+	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/internal/testkit/llmsim"
@@ -93,4 +96,82 @@ func TestBooleansLeftFalse(t *testing.T) {
 			}
 		})
 	}
+}
+
+// On a token bucket, a job that observes responses leaves room for the account's other users.
+func TestSharedAccount(t *testing.T) {
+	for _, p := range []llmsim.Provider{llmsim.SeparateOutput, llmsim.LargerOfInputAndMax} {
+		t.Run(p.Name, func(t *testing.T) {
+			p := p.WithRequests(600)
+			run := func(job llmsim.SharedJob) (result llmsim.SharedResult) {
+				job.Calls, job.PerToken = 1500, 20*time.Millisecond
+				synctest.Test(t, func(t *testing.T) { result = p.RunShared(t.Context(), 0, job, must(llmlimit.New(p.Limits))) })
+				t.Logf("%+v: %+v", job, result)
+				return result
+			}
+			assert.Greater(t, run(llmsim.SharedJob{Workers: 64, Deaf: true}).Team, 0.1)
+			for _, job := range []llmsim.SharedJob{{Workers: 64}, {Workers: 64, Stream: true}, {Workers: 1000, Stream: true}} {
+				result := run(job)
+				assert.Zero(t, result.Batch, "%+v", job)
+				assert.Zero(t, result.Team, "%+v", job)
+				assert.Zero(t, result.Chat, "%+v", job)
+				assert.Greater(t, result.QuotaUsed, 0.58, "%+v", job)
+			}
+		})
+	}
+}
+
+// On a fixed window, the job must be configured with only its share of the limit.
+func TestSharedWindow(t *testing.T) {
+	p := llmsim.WeightedOutput.WithRequests(600)
+	p.Limits.TokensPerMinute /= 4
+	synctest.Test(t, func(t *testing.T) {
+		result := p.RunShared(t.Context(), 0, llmsim.SharedJob{Calls: 500, Workers: 64, PerToken: 20 * time.Millisecond}, must(llmlimit.New(p.Limits)))
+		assert.Less(t, result.Team, 0.02)
+		assert.Less(t, result.Chat, 0.02)
+	})
+}
+
+// On an account of its own, a job loses at most two points of the quota by observing responses.
+func TestObserveOnOwnAccount(t *testing.T) {
+	for _, p := range llmsim.Providers() {
+		if !p.Limits.TokenBucket {
+			continue
+		}
+		for seed := range testkit.Seeds(t, testkit.Size(t, uint64(1), 8)) {
+			rnd := rand.New(rand.NewPCG(seed, 1))
+			p := p.WithRequests(60 * (1 + rnd.Int64N(20)))
+			calls := llmsim.Documents(seed, 600)
+			slowdown := time.Duration(rnd.IntN(40)) * time.Second
+			for i := range calls {
+				calls[i].Generation += slowdown
+				calls[i].Stream = seed%2 == 0
+			}
+			var deaf llmsim.Result
+			synctest.Test(t, func(t *testing.T) { deaf = p.RunDeaf(t.Context(), calls, must(llmlimit.New(p.Limits))) })
+			result := runJob(t, p, calls)
+			assert.Greater(t, result.QuotaUsed, deaf.QuotaUsed-0.02, "%s, seed %d", p.Name, seed)
+		}
+	}
+}
+
+// The limiter counts the prompt plus max_tokens, although this provider counts only the larger.
+func TestPromptAsLargeAsMaxTokens(t *testing.T) {
+	calls := llmsim.Documents(0, 2000)
+	for i := range calls {
+		calls[i].Input = calls[i].MaxTokens
+	}
+	assert.InDelta(t, 0.49, runJob(t, llmsim.LargerOfInputAndMax.WithRequests(600), calls).QuotaUsed, 0.01)
+}
+
+// A job of ten ideal minutes shares a cached prompt of 100,000 tokens.
+func TestLargeCachedPrompt(t *testing.T) {
+	quotaUsed := func(passedToWait int64) float64 {
+		call := llmsim.Call{Input: 2000, CacheRead: passedToWait, MaxTokens: 300, Output: 200, Generation: 10 * time.Second}
+		used := runJob(t, llmsim.SeparateOutput.WithRequests(600), slices.Repeat([]llmsim.Call{call}, 1000)).QuotaUsed
+		t.Logf("%d cached tokens passed to Wait: %.2f of the quota", passedToWait, used)
+		return used
+	}
+	assert.Less(t, quotaUsed(100_000), 0.7)
+	assert.Greater(t, quotaUsed(0), 0.95)
 }

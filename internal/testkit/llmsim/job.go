@@ -22,8 +22,11 @@ type Result struct {
 // Run makes the calls on 64 workers, with the retry loop from llmlimit's package comment. Each limiter
 // stands for a process, and gets an equal share of the calls.
 func (p Provider) Run(ctx context.Context, calls []Call, limiters ...*llmlimit.Limiter) Result {
-	const workers, maxAttempts = 64, 10
-	account := p.newAccount()
+	return p.newAccount().run(ctx, calls, 64, true, limiters)
+}
+
+func (a *account) run(ctx context.Context, calls []Call, workers int, observe bool, limiters []*llmlimit.Limiter) Result {
+	const maxAttempts = 10
 	var rejected atomic.Int64
 	lost, took := testkit.RunJob(len(calls), workers, func(i int) error {
 		c := calls[i]
@@ -32,7 +35,7 @@ func (p Provider) Run(ctx context.Context, calls []Call, limiters ...*llmlimit.L
 			if err != nil {
 				return err
 			}
-			if account.call(ctx, c) {
+			if a.call(ctx, c, observer(reservation, observe)) {
 				_ = reservation.Settle(c.Input, c.Output) // fails while Redis is down, but the call has succeeded
 				return nil
 			}
@@ -41,7 +44,15 @@ func (p Provider) Run(ctx context.Context, calls []Call, limiters ...*llmlimit.L
 		}
 		return errors.New("too many 429 responses")
 	})
-	return Result{Lost: lost, Rejected: int(rejected.Load()), Took: took, QuotaUsed: p.idealMinutes(calls) / took.Minutes()}
+	return Result{Lost: lost, Rejected: int(rejected.Load()), Took: took, QuotaUsed: a.idealMinutes(calls) / took.Minutes()}
+}
+
+func observer(r *llmlimit.Reservation, observe bool) func(response) {
+	return func(resp response) {
+		if observe {
+			r.Observe(resp.status, resp.header)
+		}
+	}
 }
 
 // idealMinutes returns how long the calls take if each phase uses all of its tightest limit.

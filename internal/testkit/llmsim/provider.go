@@ -2,6 +2,9 @@ package llmsim
 
 import (
 	"context"
+	"fmt"
+	"math"
+	"net/http"
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
@@ -27,6 +30,12 @@ type Provider struct {
 	separateOutput    bool
 }
 
+// response is what a client learns from a call.
+type response struct {
+	status int
+	header http.Header
+}
+
 // Providers with distinctive rules, for tests that need only one.
 var (
 	WeightedOutput = Provider{
@@ -35,6 +44,13 @@ var (
 		newCounter: fixedWindow,
 		upFront:    func(c Call) int64 { return c.Input + c.CacheRead + c.MaxTokens },
 		final:      func(c Call) int64 { return c.Input + outputWeight*c.Output },
+	}
+	LargerOfInputAndMax = Provider{
+		Name:       "the larger of input and max_tokens in a bucket",
+		Limits:     llmlimit.Limits{TokensPerMinute: tokensPerMinute, TokenBucket: true},
+		newCounter: bucket,
+		upFront:    largerOfInputAndMax,
+		final:      largerOfInputAndMax,
 	}
 	SeparateOutput = Provider{
 		Name: "separate input and output buckets",
@@ -64,7 +80,7 @@ func Providers() []Provider {
 	return []Provider{
 		model("max_tokens in a bucket", total, bucket, withMaxTokens),
 		model("max_tokens in a fixed window", total, fixedWindow, withMaxTokens),
-		model("the larger of input and max_tokens in a bucket", total, bucket, func(c Call) int64 { return max(c.Input, c.MaxTokens) }),
+		LargerOfInputAndMax,
 		model("input in a rolling window", llmlimit.Limits{InputTokensPerMinute: tokensPerMinute}, rollingWindow, inputOnly),
 		model("input and output in a rolling window", actual, rollingWindow, withOutput),
 		model("input and output in a bucket", actualInBucket, bucket, withOutput),
@@ -74,6 +90,8 @@ func Providers() []Provider {
 }
 
 func inputOnly(c Call) int64 { return c.Input }
+
+func largerOfInputAndMax(c Call) int64 { return max(c.Input, c.MaxTokens) }
 
 // WithRequests returns p with a request limit, which every job needs. The provider enforces it per
 // second, so it must be a multiple or a divisor of 60.
@@ -113,17 +131,52 @@ func (p Provider) newAccount() *account {
 	}
 }
 
-// call makes a call, and returns false if it gets a 429 response.
-func (a *account) call(ctx context.Context, c Call) (ok bool) {
-	const key = "account"
+const key = "account"
+
+// admit decides whether a call may start. Its headers describe the limits at that moment.
+func (a *account) admit(ctx context.Context, c Call) response {
+	decision := must(a.requests.Decide(ctx, key, 1))
+	if decision.Allowed {
+		decision = must(ratelimit.Peek(ctx, a.output, key))
+	}
+	if decision.Allowed {
+		decision = must(a.tokens.Decide(ctx, key, a.upFront(c)))
+	}
+	resp := response{http.StatusOK, http.Header{}}
+	if !decision.Allowed {
+		resp.status = http.StatusTooManyRequests
+		resp.header.Set("Retry-After", fmt.Sprint(math.Ceil(decision.RetryAfter.Seconds())))
+	}
+	report := func(format string, limit counter) {
+		state := must(limit.Decide(ctx, key, 0))
+		resp.header.Set(fmt.Sprintf(format, "Limit"), fmt.Sprint(state.Limit))
+		resp.header.Set(fmt.Sprintf(format, "Remaining"), fmt.Sprint(state.Remaining))
+		resp.header.Set(fmt.Sprintf(format, "Reset"), state.ResetAfter.String())
+	}
+	if a.separateOutput {
+		report("Anthropic-Ratelimit-Input-Tokens-%s", a.tokens)
+		report("Anthropic-Ratelimit-Output-Tokens-%s", a.output)
+	} else {
+		report("X-Ratelimit-%s-Tokens", a.tokens)
+	}
+	return resp
+}
+
+// call makes a call, passes its response to observe, and returns false if that is a 429.
+func (a *account) call(ctx context.Context, c Call, observe func(response)) (ok bool) {
 	time.Sleep(c.Network)
 	arrival := time.Now()
-	if !must(a.requests.Decide(ctx, key, 1)).Allowed ||
-		!must(ratelimit.Peek(ctx, a.output, key)).Allowed ||
-		!must(a.tokens.Decide(ctx, key, a.upFront(c))).Allowed {
+	resp := a.admit(ctx, c)
+	if resp.status != http.StatusOK {
+		observe(resp)
 		return false
 	}
 
+	if c.Stream {
+		observe(resp)
+	} else {
+		defer observe(resp)
+	}
 	time.Sleep(c.Generation)
 	if extra := a.final(c) - a.upFront(c); extra >= 0 {
 		check(a.tokens.Charge(ctx, key, extra))

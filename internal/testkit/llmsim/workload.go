@@ -13,6 +13,7 @@ type Call struct {
 	CacheRead                int64         // the rest of the prompt, which the provider does not count
 	Network                  time.Duration // until the provider counts the call
 	Generation               time.Duration
+	Stream                   bool // the headers arrive before the output, instead of with it
 }
 
 // PhaseCalls is the number of consecutive calls in a workload that resemble each other.

@@ -1,0 +1,17 @@
+package llmstore
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestLatest(t *testing.T) {
+	var l Latest
+	assert.Zero(t, l.Load())
+	assert.True(t, l.Raise(time.Unix(2, 0)))
+	assert.False(t, l.Raise(time.Unix(2, 0)))
+	assert.False(t, l.Raise(time.Unix(1, 0)))
+	assert.Equal(t, time.Unix(2, 0), l.Load())
+}
