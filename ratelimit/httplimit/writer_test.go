@@ -44,11 +44,12 @@ func TestCustomResponseStatus(t *testing.T) {
 	} {
 		onDeny := httplimit.WithOnDeny(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { c.respond(w) }))
 		onError := httplimit.WithErrorHandler(func(w http.ResponseWriter, _ *http.Request, _ int, _ error) { c.respond(w) })
+		byAccount := httplimit.WithKey(httplimit.KeyByHeader("Account"))
 		for m, want := range map[*httplimit.Middleware]int{
 			middleware(t, keyed(t, ratelimit.Paused), onDeny): http.StatusTooManyRequests,
 			middleware(t, down, onDeny):                       http.StatusServiceUnavailable,
 			middleware(t, down, onError):                      http.StatusServiceUnavailable,
-			middleware(t, down, onError, httplimit.WithKey(httplimit.KeyByHeader("Account"))): http.StatusBadRequest,
+			middleware(t, down, onError, byAccount):           http.StatusBadRequest,
 		} {
 			if c.chosen != 0 {
 				want = c.chosen

@@ -135,7 +135,6 @@ func serve[K redislru.Key](parse func(string) (K, error), opts ...redislru.Optio
 	return errors.Join(lines.Err(), cache.Close(ctx))
 }
 
-
 // burst runs a command for many keys concurrently, so that the cache batches its script calls. Each value
 // ends in its key's suffix, so a value that reaches the wrong key shows up as an extra result.
 func burst(words []string, run func(words []string, keySuffix string) (string, error)) (string, error) {
