@@ -16,7 +16,7 @@ import (
 	"github.com/distkit/distkit/bloom"
 	"github.com/distkit/distkit/cms"
 	"github.com/distkit/distkit/hll"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ring"

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/bloom"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 // Decoding a filter should allocate only slightly more than the filter's own size.

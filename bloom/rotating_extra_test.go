@@ -8,7 +8,7 @@ import (
 
 	"github.com/distkit/distkit/bloom"
 	"github.com/distkit/distkit/internal/codec"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

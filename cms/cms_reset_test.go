@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/cms"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 // Refilling a sketch after Reset must not allocate.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/cms"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 // Decoding a sketch should allocate only slightly more than the sketch's own size. The limits are

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/cms"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/stretchr/testify/require"
 )
 

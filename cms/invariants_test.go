@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/cms"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 // Corrupt each sketch's internal state and check that the next mutation panics.

@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/cms"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/internal/hash64"
-	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/hll"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/internal/hash64"
-	"github.com/distkit/distkit/internal/testkit"
 	"github.com/stretchr/testify/require"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/hll"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 // Decoding a sketch should allocate only slightly more than the sketch's own size.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/hll"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 // Refilling a sketch after Reset must not allocate. Large sketches retain all of their memory only

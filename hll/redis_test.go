@@ -15,7 +15,7 @@ import (
 	"testing/iotest"
 
 	"github.com/distkit/distkit/hll"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/stretchr/testify/require"
 )
 

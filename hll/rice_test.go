@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/stretchr/testify/require"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/internal/invariants"
-	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/lru/internal/paged"
 	"github.com/stretchr/testify/assert"

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/lru"
 	"github.com/stretchr/testify/assert"
 )

@@ -3,7 +3,7 @@ package merkle_test
 import (
 	"testing"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/stretchr/testify/assert"
 )

@@ -5,7 +5,7 @@ package vclock
 import (
 	"testing"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/stretchr/testify/require"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/distkit/distkit/bench/bar"
 	"github.com/distkit/distkit/hll"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 const (

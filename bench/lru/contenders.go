@@ -4,7 +4,7 @@ import (
 	"github.com/Yiling-J/theine-go"
 	"github.com/dgraph-io/ristretto/v2"
 	"github.com/distkit/distkit/bench/bar"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/lru"
 	"github.com/maypok86/otter/v2"
 )

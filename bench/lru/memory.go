@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/bench/bar"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 var memoryTable = bar.Table{Name: "Memory use of concurrent caches", Rows: func() [][]string {

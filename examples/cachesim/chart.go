@@ -1,7 +1,7 @@
 package main
 
 import (
-	"github.com/distkit/distkit/internal/plot"
+	"github.com/distkit/distkit/internal/dev/plot"
 	"github.com/distkit/distkit/lru"
 )
 

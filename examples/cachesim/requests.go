@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/distkit/distkit"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 // generate returns about n requests, divided equally among the comma-separated patterns in mix,

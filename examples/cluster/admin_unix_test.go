@@ -17,7 +17,7 @@ import (
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
-	"github.com/distkit/distkit/internal/testkit/repo"
+	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/distkit/distkit/ring"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/assert"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/distkit/distkit/cms"
 	"github.com/distkit/distkit/hll"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/internal/timer"
 	"github.com/stretchr/testify/assert"
 )

@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/internal/hash64"
-	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/internal/tinylfu"
 	"github.com/stretchr/testify/require"
 )

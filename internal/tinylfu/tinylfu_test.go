@@ -3,8 +3,8 @@ package tinylfu_test
 import (
 	"testing"
 
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/internal/hash64"
-	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/internal/tinylfu"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"testing"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/merkle/tlog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/distkit/distkit/internal/testkit/repo"
+	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/merkle/tlog"
 	"github.com/stretchr/testify/require"

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/merkle/tlog"
 	"github.com/stretchr/testify/assert"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/quorum/hints"
 	"github.com/stretchr/testify/require"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/quorum/pbs"
 	"github.com/stretchr/testify/require"
 )

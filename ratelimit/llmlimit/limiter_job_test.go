@@ -7,14 +7,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distkit/distkit/internal/testkit"
-	"github.com/distkit/distkit/internal/testkit/llmsim"
+	"github.com/distkit/distkit/internal/dev/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit/llmsim"
 	"github.com/distkit/distkit/ratelimit/llmlimit"
 	"github.com/stretchr/testify/assert"
 )
 
 // These tests run jobs against simulated providers, and verify the table in docs/ratelimit/clients.md.
-// internal/curves/ratelimit runs similar jobs on Redis.
+// internal/dev/curves/ratelimit runs similar jobs on Redis.
 
 // runJob makes the calls through a limiter with the provider's Limits, and checks that none is lost.
 func runJob(t *testing.T, p llmsim.Provider, calls []llmsim.Call) (result llmsim.Result) {

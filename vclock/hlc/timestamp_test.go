@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/vclock"
 	"github.com/distkit/distkit/vclock/hlc"
 	"github.com/stretchr/testify/require"

@@ -21,8 +21,8 @@ import (
 // Each program's directory has a main package and a store package. distkit's are those whose compiled
 // functions CI counts.
 var programs = []struct{ name, dir string }{
-	{"`lru.Backed` and `Grouped`", "../internal/install/testdata/build/memory"},
-	{"`redislru.Cache` and `Grouped`", "../internal/install/testdata/build/redis"},
+	{"`lru.Backed` and `Grouped`", "../internal/dev/install/testdata/build/memory"},
+	{"`redislru.Cache` and `Grouped`", "../internal/dev/install/testdata/build/redis"},
 	{"otter", "cmd/buildcost/testdata/otter"},
 	{"golang-lru, which has no loader", "cmd/buildcost/testdata/golang-lru"},
 }

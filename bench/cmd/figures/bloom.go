@@ -4,8 +4,8 @@ import (
 	"math"
 
 	"github.com/distkit/distkit/bloom"
+	"github.com/distkit/distkit/internal/dev/plot"
 	"github.com/distkit/distkit/internal/hash64"
-	"github.com/distkit/distkit/internal/plot"
 )
 
 // filter is the lookup method common to all filter types in package bloom.

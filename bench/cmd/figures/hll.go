@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/distkit/distkit/hll"
-	"github.com/distkit/distkit/internal/plot"
+	"github.com/distkit/distkit/internal/dev/plot"
 )
 
 // counter is the interface common to the sketches in package hll.

@@ -1,9 +1,9 @@
 package main
 
 import (
+	"github.com/distkit/distkit/internal/dev/plot"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/internal/hash64"
-	"github.com/distkit/distkit/internal/plot"
-	"github.com/distkit/distkit/internal/testkit"
 	"github.com/distkit/distkit/lru"
 )
 

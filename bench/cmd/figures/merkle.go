@@ -3,7 +3,7 @@ package main
 import (
 	"math/rand/v2"
 
-	"github.com/distkit/distkit/internal/plot"
+	"github.com/distkit/distkit/internal/dev/plot"
 	"github.com/distkit/distkit/merkle"
 )
 

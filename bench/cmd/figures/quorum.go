@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/distkit/distkit/internal/plot"
+	"github.com/distkit/distkit/internal/dev/plot"
 	"github.com/distkit/distkit/quorum/expr"
 	"github.com/distkit/distkit/quorum/pbs"
 )

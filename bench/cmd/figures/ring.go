@@ -8,7 +8,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/distkit/distkit/internal/plot"
+	"github.com/distkit/distkit/internal/dev/plot"
 	"github.com/distkit/distkit/ring"
 )
 

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distkit/distkit/internal/plot"
+	"github.com/distkit/distkit/internal/dev/plot"
 )
 
 func main() {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/distkit/distkit/examples/internal/fulldisk"
 	"github.com/distkit/distkit/examples/internal/storage"
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )

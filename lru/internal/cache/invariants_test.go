@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distkit/distkit/internal/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit"
 )
 
 // Each kind of corruption must be detected by the next call on the cache.

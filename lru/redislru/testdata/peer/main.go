@@ -1,4 +1,4 @@
-// Command peer is one of several processes that share a cache. Package internal/compat/upgrade
+// Command peer is one of several processes that share a cache. Package internal/dev/compat/upgrade
 // runs it next to a release's own copy.
 //
 //	peer ADDRESS KIND DIR

@@ -1,4 +1,4 @@
-// Command peer acts as one of several servers that share a limit. Package internal/compat/upgrade
+// Command peer acts as one of several servers that share a limit. Package internal/dev/compat/upgrade
 // runs it together with the latest release's copy.
 //
 //	peer ADDRESS KIND KEY ACTION N

@@ -1,9 +1,0 @@
-// Package upgrade tests rolling upgrades. It builds the latest release from that release's own sources,
-// and checks that it interoperates with the current code. Older releases are covered only by their
-// stored data, in package compat.
-//
-// The tests take minutes with an empty build cache, so they are skipped by default. This command
-// runs them, and fails if the release or redis-server is unavailable:
-//
-//	COMPAT_RELEASE=required go test ./internal/compat/...
-package upgrade

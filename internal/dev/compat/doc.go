@@ -1,0 +1,27 @@
+// Package compat tests that the current code can decode everything that past releases stored, and
+// returns the same query results from it. The releases are listed in .ci/releases.
+//
+// # Release data
+//
+// The directory testdata/release holds encodings of every serializable type in each of its
+// representations (.bin), and the first release's query results for them (.txt). The directory
+// release-2 holds the files that the second release added or writes differently, and so on. These
+// files never change.
+//
+// Each release generates its own files by running its own copy of this package's tests, so add a
+// subject (a value under test) together with the format that it covers. After adding a release, run
+// this command to generate its files:
+//
+//	COMPAT_RELEASE=required go test ./internal/dev/compat/upgrade -run Wrote -args -add
+//
+// # Intentional changes
+//
+// If the current code deliberately returns different results or writes a new layout, put the new
+// file in testdata/unreleased under the same name, and explain why in the commit message. This
+// command writes both files for one subject:
+//
+//	go test ./internal/dev/compat -run TestWrite/ring/ring-zones -args -compat.write=testdata/unreleased
+//
+// Delete either file if it is unchanged. The released encodings must still decode. If the latest release
+// cannot decode the new layout, write an upgrade step, and add the subject to newFormats in package upgrade.
+package compat

@@ -1,0 +1,27 @@
+module github.com/distkit/distkit/internal/dev/reconfigure
+
+go 1.26.0
+
+replace (
+	github.com/distkit/distkit => ../../..
+	github.com/distkit/distkit/lru/redislru => ../../../lru/redislru
+	github.com/distkit/distkit/ratelimit/redislimit => ../../../ratelimit/redislimit
+)
+
+require (
+	github.com/alicebob/miniredis/v2 v2.35.0
+	github.com/distkit/distkit v0.0.0
+	github.com/distkit/distkit/lru/redislru v0.0.0
+	github.com/distkit/distkit/ratelimit/redislimit v0.0.0
+	github.com/redis/go-redis/v9 v9.24.1
+	github.com/stretchr/testify v1.12.1
+)
+
+require (
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	github.com/yuin/gopher-lua v1.1.1 // indirect
+	go.uber.org/atomic v1.12.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	golang.org/x/exp v0.0.0-20221012211006-4de253d81b95 // indirect
+	golang.org/x/sys v0.50.0 // indirect
+)
