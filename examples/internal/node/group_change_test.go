@@ -84,6 +84,20 @@ func (g *group) partition(names ...string) {
 		return nil
 	})
 	time.Sleep(settleTime)
+
+	// Detection takes a multiple of the mean gap between heartbeats. A group that has just started
+	// has seen only a gap or two, so one late heartbeat can make it take longer than settleTime.
+	noticed := func() bool {
+		for from, n := range g.nodes {
+			for _, to := range g.names {
+				if slices.Contains(names, from) != slices.Contains(names, to) && n.members.Up(to) {
+					return false
+				}
+			}
+		}
+		return true
+	}
+	require.Eventually(g.t, noticed, 2*time.Minute, 50*time.Millisecond)
 }
 
 // killAndAwait kills nodes, and waits until the others have noticed.
