@@ -68,7 +68,7 @@ func TestNestedModulesForceOnlyClientUpgrades(t *testing.T) {
 	}
 }
 
-// The command in docs/upgrading.md must upgrade every distkit module that a program uses, without
+// The command in CHANGELOG.md must upgrade every distkit module that a program uses, without
 // adding any others.
 func TestUpgradeCommand(t *testing.T) {
 	release := repo.LatestRelease(t)[:12]
