@@ -16,7 +16,15 @@ var saturatedSketch []byte
 
 func cmsSubjects() []subject {
 	withSecret := cms.WithSecret(secret)
+	sharded := value("cms/sharded", func() *cms.Sketch {
+		s := must(cms.NewSharded(0.1, 0.1))
+		for i := range 30 {
+			s.AddStringN(key(i), uint64(i))
+		}
+		return s.Snapshot()
+	}, zero, querySketch).encoded()
 	return slices.Concat(
+		[]subject{sharded},
 		encodings(
 			value("cms/sketch", func() *cms.Sketch {
 				return withCounts(must(cms.NewSize(16, 3)))

@@ -9,11 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func init() {
-	laterSubjects = append(laterSubjects, func() []subject { return []subject{gossipContacts()} })
-	laterParts["gossip-first-contacts"], laterParts["gossip-second-contacts"] = withContacts(runInitiator), withContacts(runResponder)
-}
-
 // withContacts wraps part so that each node gets metadata and a new address whenever it starts. It
 // checks that both propagate within the group, even when heartbeats are relayed by nodes that do
 // not set them.

@@ -42,8 +42,8 @@ type phase struct {
 	do     func() error
 }
 
-// laterPhases returns additional phases that older releases do not support.
-var laterPhases = func(*nodeGroup) []phase { return nil }
+// extraPhases returns the phases that a part adds to the end of the scenario.
+var extraPhases = func(*nodeGroup) []phase { return nil }
 
 // runInitiator runs the first group, which starts every exchange. runResponder runs the second
 // group, whose nodes join the first group's cluster.
@@ -94,7 +94,7 @@ func (s *nodeGroup) run(initiator bool) error {
 			return s.nodes[1].Join(s.other+"-1", 7, "zone new")
 		}},
 	}
-	for _, p := range append(phases, laterPhases(s)...) {
+	for _, p := range append(phases, extraPhases(s)...) {
 		if p.do != nil {
 			if err := p.do(); err != nil {
 				return err

@@ -10,6 +10,7 @@ import (
 	"github.com/distkit/distkit/bloom"
 	"github.com/distkit/distkit/cms"
 	"github.com/distkit/distkit/hll"
+	"github.com/distkit/distkit/ring"
 	"github.com/distkit/distkit/vclock/hlc"
 )
 
@@ -20,6 +21,12 @@ func hashGroups() map[string]func(out *queryResults) {
 		"hash/of-a-filter": func(out *queryResults) {
 			f := must(bloom.New(1, 0.5, bloom.WithSecret(secret)))
 			queryHash(out, f.Hash, f.HashString)
+		},
+		"hash/integers": func(out *queryResults) {
+			r := must(ring.New(plainNodes))
+			for _, id := range []uint64{0, 1, 42, 1 << 40, 1<<64 - 1} {
+				out.add(fmt.Sprint(id), distkit.HashInteger(id), secret.HashInteger(id), r.AppendOwnersInteger(nil, id, 3))
+			}
 		},
 		"vclock/hlc": queryTimestamps,
 	}

@@ -1,15 +1,19 @@
 package compat
 
 import (
+	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"iter"
 	"math"
 	"net/netip"
 	"slices"
+	"testing"
 	"time"
 
 	"github.com/distkit/distkit/lru"
+	"github.com/stretchr/testify/require"
 )
 
 func lruSubjects() []subject {
@@ -24,7 +28,7 @@ func lruSubjects() []subject {
 			return withAccesses(must(lru.New[string, int](10, lru.WithPolicy(p))), n)
 		}, zero, query))...)
 	}
-	return slices.Concat(list,
+	return slices.Concat(list, []subject{backedCache()},
 		encodings(
 			value("lru/empty", func() *cache {
 				return must(lru.New[string, int](3))
@@ -153,4 +157,36 @@ func queryLifetimes(out *queryResults, c *lru.Cache[string, int]) {
 	}
 	out.add("expired", c.DeleteExpired())
 	queryCache(out, c)
+}
+
+// backedCache returns the subject for an lru.Backed with entries of different ages.
+func backedCache() subject {
+	cache := func() *lru.Backed[string, int] {
+		length := lru.ReadOnly(func(_ context.Context, k string) (int, error) { return len(k), nil })
+		return must(lru.NewBacked(10, length, lru.Backing[string]{}, lru.WithTTL(time.Hour), lru.WithPolicy(lru.LRU), lru.WithShards(1)))
+	}
+	return subject{
+		name: "lru/backed",
+		write: func(t *testing.T) []byte {
+			c := cache()
+			for _, k := range []string{"a", "bb", "größe"} {
+				must(c.Get(t.Context(), k))
+				time.Sleep(10 * time.Minute)
+			}
+			var encoded bytes.Buffer
+			must(c.WriteTo(&encoded))
+			require.NoError(t, c.Close(t.Context()))
+			return encoded.Bytes()
+		},
+		query: func(t *testing.T, encoded []byte, out *queryResults) {
+			c := cache()
+			must(c.ReadFrom(bytes.NewReader(encoded)))
+			for _, k := range []string{"a", "bb", "größe", "none"} {
+				v, ok := c.Peek(k)
+				left, _ := c.TTL(k)
+				out.add(k, ok, v, left)
+			}
+			require.NoError(t, c.Close(t.Context()))
+		},
+	}
 }

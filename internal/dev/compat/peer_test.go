@@ -17,16 +17,26 @@ var peer = flag.String("compat.peer", "", "run the named `part` instead of the t
 func parts() map[string]func() error {
 	var all map[string]func() error
 	all = map[string]func() error{
-		"list":          func() error { return list(all) },
-		"report":        func() error { return report(os.Stdout) },
-		"gossip-first":  runInitiator,
-		"gossip-second": runResponder,
+		"list":   func() error { return list(all) },
+		"report": func() error { return report(os.Stdout) },
+
+		"httpgossip-seed":              serveSeed,
+		"httpgossip-visitor":           visitSeed,
+		"httpgossip-visitor-summaries": visitSeedWithSummaries,
+		"httpquorum-replicas":          serveReplicas,
+		"httpquorum-coordinator":       runCoordinator,
+	}
+	for name, run := range map[string]func() error{"gossip-first": runInitiator, "gossip-second": runResponder} {
+		all[name] = run
+		all[name+"-contacts"] = withContacts(run)
+		all[name+"-naming"] = withClusterName(run, "")
+		all[name+"-named"] = withClusterName(run)
+		all[name+"-replaceable"] = withReplacement(run)
 	}
 	for name, s := range syncScenarios() {
 		all["sync-initiator-"+name] = s.initiate
 		all["sync-responder-"+name] = s.respond
 	}
-	maps.Copy(all, laterParts)
 	return all
 }
 

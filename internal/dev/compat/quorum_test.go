@@ -24,7 +24,11 @@ func quorumSubjects() []subject {
 				return newGossipTable("a")
 			}, func() *gossip.Table { return must(gossip.New("a", gossip.WithObservers(1))) }, queryGossip),
 		),
-		[]subject{gossipDigest(), gossipDelta(), expression(), hintsDirectory()},
+		[]subject{
+			gossipDigest(), gossipDelta(), gossipContacts(), namedCluster(), departures(),
+			gossipSummary("quorum/gossip-summary"), gossipSummary("quorum/gossip-summary-named", gossip.WithCluster("shop")),
+			expression(), hintsDirectory(), droppedHints(),
+		},
 	)
 }
 
@@ -169,6 +173,34 @@ func hintsDirectory() subject {
 			for h := range l.Pending("b") {
 				out.add("after it was opened again", h.ID, h.Key)
 			}
+			require.NoError(t, l.Close())
+		},
+	}
+}
+
+// droppedHints returns the subject for a hint log in which one owner's hints were dropped.
+func droppedHints() subject {
+	return subject{
+		name: "quorum/hints-dropped",
+		write: func(t *testing.T) []byte {
+			dir := t.TempDir()
+			l := must(hints.Open(dir, hints.WithSync(-1)))
+			for i := range 9 {
+				require.NoError(t, l.Put(hints.Hint{Owner: key(i % 3), Key: key(i), Value: []byte("value")}))
+			}
+			must(l.Drop(key(1)))
+			require.NoError(t, l.Put(hints.Hint{Owner: key(1), Key: "after the drop"}))
+			require.NoError(t, l.Close())
+			return pack(t, dir)
+		},
+		query: func(t *testing.T, encoded []byte, out *queryResults) {
+			l := must(hints.Open(unpack(t, encoded), hints.WithSync(-1)))
+			for _, owner := range l.Owners() {
+				for h := range l.Pending(owner) {
+					out.add("hint", h.ID, h.Owner, h.Key, string(h.Value))
+				}
+			}
+			out.add("held and damaged", l.Stats().Hints, l.Stats().Damaged)
 			require.NoError(t, l.Close())
 		},
 	}

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"context"
 	"slices"
 	"time"
 
@@ -31,6 +32,11 @@ func ratelimitSubjects() []subject {
 	keyed := func(limit ratelimit.Limit) func() *ratelimit.Keyed {
 		return func() *ratelimit.Keyed { return must(ratelimit.NewKeyed(limit, withSecret)) }
 	}
+	queryLimit := func(out *queryResults, l ratelimit.Limit) { out.add("limit", l, l.Events, l.Period, l.Burst) }
+	list = slices.Concat(list, []subject{overdrawn()},
+		marshalSubjects("ratelimit/limit-paused", ratelimit.Paused, queryLimit),
+		marshalSubjects("ratelimit/limit-fraction", ratelimit.Per(2.5, time.Second), queryLimit),
+	)
 	return slices.Concat(list, encodings(
 		value("ratelimit/empty", keyed(hours), keyed(hours), queryLimited),
 		value("ratelimit/burst", func() *ratelimit.Keyed { return withUsage(keyed(burst)()) }, keyed(burst), queryLimited),
@@ -63,4 +69,19 @@ func queryLimited(out *queryResults, k *ratelimit.Keyed) {
 			query(key(i), k.TakeString(key(i), 2))
 		}
 	}
+}
+
+// overdrawn returns the subject for a limiter with keys that were charged beyond their limit.
+func overdrawn() subject {
+	empty := func() *ratelimit.Keyed {
+		return must(ratelimit.NewKeyed(ratelimit.Limit{Events: 16, Period: 1 << 36}, ratelimit.WithSecret(secret)))
+	}
+	charged := func() *ratelimit.Keyed {
+		k := empty()
+		for i := range 8 {
+			must(0, k.Charge(context.Background(), key(i), int64(6*i)))
+		}
+		return k
+	}
+	return value("ratelimit/overdrawn", charged, empty, queryLimited).encoded()
 }

@@ -12,7 +12,7 @@ import (
 // Grouping allows one intentional change to be exempted without hiding others.
 func groups() map[string]func(out *queryResults) {
 	all := map[string]func(out *queryResults){}
-	for _, some := range []map[string]func(out *queryResults){ringGroups(), hashGroups(), sketchGroups(), merkleGroups(), quorumGroups(), laterGroups} {
+	for _, some := range []map[string]func(out *queryResults){ringGroups(), presetGroups(), hashGroups(), sketchGroups(), merkleGroups(), quorumGroups()} {
 		maps.Copy(all, some)
 	}
 	return all

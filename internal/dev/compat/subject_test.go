@@ -26,20 +26,10 @@ type subject struct {
 // subjects returns all subjects. Each must run in a synctest bubble, so that the clock always
 // starts at the same time.
 func subjects() []subject {
-	all := slices.Concat(bloomSubjects(), cmsSubjects(), hllSubjects(), lruSubjects(), ratelimitSubjects(),
-		ringSubjects(), merkleSubjects(), proofSubjects(), vclockSubjects(), quorumSubjects())
-	for _, later := range laterSubjects {
-		all = append(all, later()...)
-	}
-	return all
+	return slices.Concat(bloomSubjects(), cmsSubjects(), topKWindowSubjects(), hllSubjects(), lruSubjects(),
+		ratelimitSubjects(), quotaSubjects(), ringSubjects(), presetSubjects(), merkleSubjects(), merkleFileSubjects(),
+		proofSubjects(), vclockSubjects(), quorumSubjects())
 }
-
-// Subjects, groups and parts that other files register in init.
-var (
-	laterSubjects []func() []subject
-	laterGroups   = map[string]func(out *queryResults){}
-	laterParts    = map[string]func() error{}
-)
 
 // queryResults accumulates the results of querying a value, one labeled line per query.
 type queryResults struct{ strings.Builder }

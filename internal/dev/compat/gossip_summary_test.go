@@ -10,17 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Release 9af3b7f added gossip summaries.
-func init() {
-	laterSubjects = append(laterSubjects, func() []subject {
-		return []subject{
-			gossipSummary("quorum/gossip-summary"),
-			gossipSummary("quorum/gossip-summary-named", gossip.WithCluster("shop")),
-		}
-	})
-	laterParts["httpgossip-visitor-summaries"] = visitSeedWithSummaries
-}
-
 // syncedTables returns the identical tables of members a and b. They also list a member that has
 // never sent a heartbeat, and one that has left.
 func syncedTables(t *testing.T, opts []gossip.Option) (a, b *gossip.Table) {

@@ -1,46 +1,13 @@
 package compat
 
 import (
-	"context"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
 	"github.com/distkit/distkit/quorum/gossip"
-	"github.com/distkit/distkit/ratelimit"
 	"github.com/stretchr/testify/require"
 )
-
-// Release d915879 added overdrafts, paused and fractional limits, and replaceable gossip members.
-// Package upgrade tests that release's Redis state.
-func init() {
-	laterSubjects = append(laterSubjects, func() []subject {
-		queryLimit := func(out *queryResults, l ratelimit.Limit) { out.add("limit", l, l.Events, l.Period, l.Burst) }
-		return slices.Concat(
-			[]subject{overdrawn(), departures()},
-			marshalSubjects("ratelimit/limit-paused", ratelimit.Paused, queryLimit),
-			marshalSubjects("ratelimit/limit-fraction", ratelimit.Per(2.5, time.Second), queryLimit),
-		)
-	})
-	laterParts["gossip-first-replaceable"] = withReplacement(runInitiator)
-	laterParts["gossip-second-replaceable"] = withReplacement(runResponder)
-}
-
-// overdrawn returns the subject for a limiter with keys that were charged beyond their limit.
-func overdrawn() subject {
-	empty := func() *ratelimit.Keyed {
-		return must(ratelimit.NewKeyed(ratelimit.Limit{Events: 16, Period: 1 << 36}, ratelimit.WithSecret(secret)))
-	}
-	charged := func() *ratelimit.Keyed {
-		k := empty()
-		for i := range 8 {
-			must(0, k.Charge(context.Background(), key(i), int64(6*i)))
-		}
-		return k
-	}
-	return value("ratelimit/overdrawn", charged, empty, queryLimited).encoded()
-}
 
 // departures returns the subject for the table and messages of a node with replaceable members.
 // Three members have left: one long enough ago that no trace of it remains, one that has been
@@ -92,7 +59,7 @@ func departures() subject {
 func withReplacement(part func() error) func() error {
 	return func() error {
 		tableOptions = []gossip.Option{gossip.WithAutoLeave(30 * time.Second), gossip.WithForget(time.Minute)}
-		laterPhases = func(s *nodeGroup) []phase {
+		extraPhases = func(s *nodeGroup) []phase {
 			name := s.self + "-2"
 			return []phase{
 				{"a node of each station has left by itself", 10, func() error { return s.nodes[2].Leave(name) }},

@@ -7,29 +7,26 @@ import (
 	"github.com/distkit/distkit/cms"
 )
 
-// Release e2292fc added cms.TopKWindow.
-func init() {
+func topKWindowSubjects() []subject {
 	withSecret := cms.WithSecret(secret)
-	laterSubjects = append(laterSubjects, func() []subject {
-		return encodings(
-			value("cms/topk-window", func() *cms.TopKWindow {
-				return withPaneCounts(must(cms.NewTopKWindow(5, time.Hour, cms.WithCounters(8))))
-			}, zero, queryTopKWindow),
-			value("cms/topk-window-empty", func() *cms.TopKWindow {
-				return must(cms.NewTopKWindow(5, time.Hour, cms.WithCounters(1)))
-			}, zero, queryTopKWindow),
-			value("cms/topk-window-wide", func() *cms.TopKWindow {
-				w := withPaneCounts(must(cms.NewTopKWindow(2, time.Hour, cms.WithCounters(8), cms.WithPanes(4))))
-				for i := range 3 { // after an empty pane
-					w.AddStringNAt(start.Add(2*time.Hour), key(i), 1<<(40+i))
-				}
-				return w
-			}, zero, queryTopKWindow),
-			value("cms/topk-window-secret", func() *cms.TopKWindow {
-				return withPaneCounts(must(cms.NewTopKWindow(5, 2*time.Hour, cms.WithCounters(8), withSecret)))
-			}, func() *cms.TopKWindow { return must(cms.NewTopKWindow(1, time.Hour, withSecret)) }, queryTopKWindow),
-		)
-	})
+	return encodings(
+		value("cms/topk-window", func() *cms.TopKWindow {
+			return withPaneCounts(must(cms.NewTopKWindow(5, time.Hour, cms.WithCounters(8))))
+		}, zero, queryTopKWindow),
+		value("cms/topk-window-empty", func() *cms.TopKWindow {
+			return must(cms.NewTopKWindow(5, time.Hour, cms.WithCounters(1)))
+		}, zero, queryTopKWindow),
+		value("cms/topk-window-wide", func() *cms.TopKWindow {
+			w := withPaneCounts(must(cms.NewTopKWindow(2, time.Hour, cms.WithCounters(8), cms.WithPanes(4))))
+			for i := range 3 { // after an empty pane
+				w.AddStringNAt(start.Add(2*time.Hour), key(i), 1<<(40+i))
+			}
+			return w
+		}, zero, queryTopKWindow),
+		value("cms/topk-window-secret", func() *cms.TopKWindow {
+			return withPaneCounts(must(cms.NewTopKWindow(5, 2*time.Hour, cms.WithCounters(8), withSecret)))
+		}, func() *cms.TopKWindow { return must(cms.NewTopKWindow(1, time.Hour, withSecret)) }, queryTopKWindow),
+	)
 }
 
 // withPaneCounts adds one key per minute for 90 minutes, with a count of i in minute i.
