@@ -79,8 +79,8 @@ func (h history) withDefault(s setting) (reset history) {
 // distinct returns the different values that a setting has in h.
 func (h history) distinct(name string) (values []any) {
 	for _, c := range h {
-		if !slices.Contains(values, c[name]) {
-			values = append(values, c[name])
+		if v := c.value(name); !slices.Contains(values, v) {
+			values = append(values, v)
 		}
 	}
 	return values

@@ -31,10 +31,10 @@ var limitParameters = []setting{
 func limitsOf(c config) (limits []ratelimit.Limit) {
 	for _, name := range []string{"limit1", "limit2", "limit3"} {
 		if c.has(name) {
-			limits = append(limits, c[name].(ratelimit.Limit))
+			limits = append(limits, c.value(name).(ratelimit.Limit))
 		}
 	}
-	if c["constructor"] == "New" || c["constructor"] == "NewKeyed" {
+	if c.value("constructor") == "New" || c.value("constructor") == "NewKeyed" {
 		return limits[:1]
 	}
 	if c.has("reversed") {
@@ -44,8 +44,8 @@ func limitsOf(c config) (limits []ratelimit.Limit) {
 }
 
 func quotaOf(c config) ratelimit.Quota {
-	n := c["limit1"].(ratelimit.Limit).Events
-	switch c["quota"] {
+	n := c.value("limit1").(ratelimit.Limit).Events
+	switch c.value("quota") {
 	case "weekly":
 		return ratelimit.Weekly(n, time.Monday, time.UTC)
 	case "monthly":
@@ -59,7 +59,7 @@ func quotaOf(c config) ratelimit.Quota {
 // quotaAsLimit returns the fixed window that is equivalent to c's quota in its shortest period.
 func quotaAsLimit(c config) ratelimit.Limit {
 	const shortestMonth = 28 * 24 * time.Hour
-	n := c["limit1"].(ratelimit.Limit).Events
+	n := c.value("limit1").(ratelimit.Limit).Events
 	start, end := quotaOf(c).Period(time.Now())
 	return ratelimit.Limit{Events: n, Period: min(end.Sub(start), shortestMonth), Burst: n}
 }
@@ -69,13 +69,13 @@ func quotaAsLimit(c config) ratelimit.Limit {
 // Exception (redislimit.WithAlgorithm, redislimit.WithPrefix and ratelimit.Quotas): buckets, windows,
 // rolling windows and each period's quotas can count separately, so a key can use both during a switch.
 func policyOf(c config) *policy {
-	p := &policy{limits: limitsOf(c), lease: int64(c.number("WithLease"))}
+	p := &policy{limits: limitsOf(c)}
 	switch {
-	case c["constructor"] == "NewQuotas":
+	case c.value("constructor") == "NewQuotas":
 		p.limits = []ratelimit.Limit{quotaAsLimit(c)}
 		p.algorithm = alignedWindow
-		p.counter = fmt.Sprint("quota ", c["quota"])
-	case c["constructor"] == "NewRolling":
+		p.counter = fmt.Sprint("quota ", c.value("quota"))
+	case c.value("constructor") == "NewRolling":
 		p.algorithm = rollingWindow
 		p.counter = "rolling"
 	case c.has("WithAlgorithm"):
@@ -158,7 +158,7 @@ func (m *limitModel) takeGreedily(limiter ratelimit.Decider, n int64) ratelimit.
 
 // usedQuotaPeriods returns the number of different calendar periods that deploys have enforced.
 func (m *limitModel) usedQuotaPeriods() int {
-	quotas := slices.DeleteFunc(slices.Clone(m.deployed), func(c config) bool { return c["constructor"] != "NewQuotas" })
+	quotas := slices.DeleteFunc(slices.Clone(m.deployed), func(c config) bool { return c.value("constructor") != "NewQuotas" })
 	return len(quotas.distinct("quota"))
 }
 

@@ -73,7 +73,7 @@ func (m *redisCacheModel) start(c config) (process, error) {
 	client := m.server.newClient()
 	capacity := c.number("capacity")
 	opts := append(options[redislru.Option](redisCacheSettings, c), redislru.WithErrorHandler(m.checkError))
-	switch c["constructor"] {
+	switch c.value("constructor") {
 	case "NewShared":
 		cache, err := redislru.NewShared[string, string](client, "cache", capacity, c.duration("ttl"), opts...)
 		return &sharedProcess{m, c, cache}, err

@@ -1,6 +1,14 @@
 package reconfigure
 
-import "time"
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+)
 
 // A setting is an option or parameter that a deploy can edit.
 type setting struct {
@@ -35,18 +43,41 @@ func toggle[O any](name string, opt O) setting {
 // A config is one deploy's value for each setting, by name.
 type config map[string]any
 
-func (c config) has(name string) bool { return c[name] != nil }
-
-// duration returns a setting's value, or 0 if it is omitted.
-func (c config) duration(name string) time.Duration {
-	d, _ := c[name].(time.Duration)
-	return d
+// value returns a setting's value, or nil if it is omitted. It panics on an unknown name, because a
+// model that took a misspelled setting for an omitted one would check the wrong thing.
+func (c config) value(name string) any {
+	v, ok := c[name]
+	if !ok {
+		panic(fmt.Sprintf("setting is %q, want one of %q", name, slices.Sorted(maps.Keys(c))))
+	}
+	return v
 }
 
-// number returns a setting's value, or 0 if it is omitted.
-func (c config) number(name string) int {
-	n, _ := c[name].(int)
-	return n
+func (c config) has(name string) bool               { return c.value(name) != nil }
+func (c config) duration(name string) time.Duration { return valueOrZero[time.Duration](c, name) }
+func (c config) number(name string) int             { return valueOrZero[int](c, name) }
+
+// valueOrZero returns a setting's value, or zero if it is omitted. It panics if the value is not a T.
+func valueOrZero[T any](c config, name string) (v T) {
+	if c.has(name) {
+		v = c.value(name).(T)
+	}
+	return v
+}
+
+func TestMisspelledSetting(t *testing.T) {
+	c := config{"WithTTL": nil, "capacity": 4}
+	assert.False(t, c.has("WithTTL"))
+	assert.Zero(t, c.duration("WithTTL"))
+	assert.Equal(t, 4, c.number("capacity"))
+
+	const want = `setting is "WithTtl", want one of ["WithTTL" "capacity"]`
+	assert.PanicsWithValue(t, want, func() { c.has("WithTtl") })
+	assert.PanicsWithValue(t, want, func() { c.duration("WithTtl") })
+	assert.PanicsWithValue(t, want, func() { c.number("WithTtl") })
+	assert.PanicsWithValue(t, want, func() { history{c}.distinct("WithTtl") })
+	assert.PanicsWithValue(t, want, func() { history{c}.longest("WithTtl") })
+	assert.Panics(t, func() { c.duration("capacity") }, "the wrong type")
 }
 
 // options returns the options that c selects from settings.

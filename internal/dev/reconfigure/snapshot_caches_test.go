@@ -87,7 +87,7 @@ func (p *cacheSnapshotProcess) defaultTTL() time.Duration {
 	switch {
 	case computed > 0:
 		return min(computed, cmp.Or(ttl, computed))
-	case ttl == 0 && p.config["constructor"] == "NewBacked" && p.config.duration("RefreshAhead") == 0:
+	case ttl == 0 && p.config.value("constructor") == "NewBacked" && p.config.duration("RefreshAhead") == 0:
 		return 5 * time.Minute
 	}
 	return ttl
@@ -172,7 +172,7 @@ type localCache interface {
 func newLocalCache(c config) (localCache, error) {
 	capacity := c.number("capacity")
 	opts := options[lru.Option](cacheSnapshotSettings, c)
-	switch c["constructor"] {
+	switch c.value("constructor") {
 	case "NewConcurrent":
 		return lru.NewConcurrent[string, string](capacity, opts...)
 	case "NewBacked":

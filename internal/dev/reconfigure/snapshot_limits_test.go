@@ -43,7 +43,7 @@ func newLimitSnapshotModel(r *rollout) model {
 func (m *limitSnapshotModel) start(c config) (_ process, err error) {
 	p := &limitSnapshotProcess{limitSnapshotModel: m, policy: m.addPolicy(c)}
 	opts := append([]ratelimit.Option{defaultSecret}, options[ratelimit.Option](limitSnapshotSettings, c)...)
-	switch c["constructor"] {
+	switch c.value("constructor") {
 	case "NewKeyed":
 		p.limiter, err = ratelimit.NewKeyed(limitsOf(c)[0], opts...)
 	case "NewKeyedMulti":
