@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit/rollingtest"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/stretchr/testify/assert"
@@ -96,7 +97,7 @@ func TestLockoutWithAbandonedLogins(t *testing.T) {
 func TestLockoutWithRolling(t *testing.T) {
 	c, prefix := connect(t)
 	limits := []ratelimit.Limit{ratelimit.PerHour(5)}
-	for _, attempts := range []rollingLimiter{
+	for _, attempts := range []rollingtest.Limiter{
 		must[*ratelimit.Rolling](t)(ratelimit.NewRolling(limits)),
 		newRolling(t, c, limits, redislimit.WithPrefix(prefix), redislimit.WithoutDenyCache()),
 	} {

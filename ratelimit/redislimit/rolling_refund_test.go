@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/internal/dev/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit/rollingtest"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/redis/go-redis/v9"
@@ -30,24 +31,24 @@ func TestRollingLateRefunds(t *testing.T) {
 		l := s.both(t, limits...)[0]
 		readers := []ratelimit.Decider{s.rolling(t, limits[0]), s.rolling(t, limits[1])}
 		rnd := rand.New(rand.NewPCG(1, 0))
-		var truth rollingOracle
+		var truth rollingtest.Oracle
 		due := map[int][]int{}
 		for step := range testkit.Size(t, 1800, 2500) {
 			time.Sleep(20 * time.Millisecond)
-			truth.calls = append(truth.calls, rollingCall{l.Now(), estimate})
+			truth.Calls = append(truth.Calls, rollingtest.Call{At: l.Now(), N: estimate})
 			takeK(t, l, estimate)
 			settleAt := step + rnd.IntN(1500)
 			due[settleAt] = append(due[settleAt], step)
 			for _, i := range due[step] {
-				c := &truth.calls[i]
-				c.n = rnd.Int64N(3) * 500
-				require.NoError(t, l.RefundCharge(ctx, "k", estimate-c.n, c.at))
+				c := &truth.Calls[i]
+				c.N = rnd.Int64N(3) * 500
+				require.NoError(t, l.RefundCharge(ctx, "k", estimate-c.N, c.At))
 			}
 
 			limit := limits[step%2]
 			used := events - takeK(t, readers[step%2], 0).Remaining
-			least, _ := truth.usage(limit, time.Now())
-			most, _ := truth.usage(limit, time.Now().Add(-limit.Period/14))
+			least, _ := truth.Usage(limit, time.Now())
+			most, _ := truth.Usage(limit, time.Now().Add(-limit.Period/14))
 			require.GreaterOrEqual(t, used, least, "step %d", step)
 			require.LessOrEqual(t, used, most, "step %d", step)
 		}
@@ -154,14 +155,14 @@ type refundHistory struct {
 	keys  int
 	steps atomic.Int64
 	mu    sync.Mutex
-	calls map[string][]*rollingCall // each call's time is taken before Decide, and n excludes refunds
+	calls map[string][]*rollingtest.Call // each call's time is taken before Decide, and N excludes refunds
 }
 
 var refundHistoryLimits = []ratelimit.Limit{ratelimit.PerHour(1 << 40), ratelimit.PerDay(1 << 41)}
 
 // start runs four workers per limiter until stop is called. Each limiter must have refundHistoryLimits.
 func (h *refundHistory) start(t *testing.T, limiters ...*redislimit.Rolling) (stop func()) {
-	h.calls = map[string][]*rollingCall{}
+	h.calls = map[string][]*rollingtest.Call{}
 	var stopped atomic.Bool
 	var wg sync.WaitGroup
 	for worker := range 4 * len(limiters) {
@@ -180,25 +181,25 @@ func (h *refundHistory) start(t *testing.T, limiters ...*redislimit.Rolling) (st
 // work sends half of its calls to key 0, whose log grows long enough to be merged. It refunds the
 // other keys' calls immediately, so their logs often become empty.
 func (h *refundHistory) work(t *testing.T, l *redislimit.Rolling, rnd *rand.Rand, stopped *atomic.Bool) {
-	var unsettled []*rollingCall
+	var unsettled []*rollingtest.Call
 	for ; !stopped.Load(); h.steps.Add(1) {
 		key := strconv.Itoa(rnd.IntN(2) * rnd.IntN(h.keys))
-		call := &rollingCall{l.Now(), 1 + rnd.Int64N([]int64{1, 10, 5000, 1 << 24}[rnd.IntN(4)])}
-		r, err := l.Decide(ctx, key, call.n)
+		call := &rollingtest.Call{At: l.Now(), N: 1 + rnd.Int64N([]int64{1, 10, 5000, 1 << 24}[rnd.IntN(4)])}
+		r, err := l.Decide(ctx, key, call.N)
 		assert.NoError(t, err)
 		assert.True(t, r.Allowed)
 		h.mu.Lock()
 		h.calls[key] = append(h.calls[key], call)
 		h.mu.Unlock()
 
-		refund := call.n
+		refund := call.N
 		if key == "0" {
 			unsettled = append(unsettled, call)
 			call = unsettled[rnd.IntN(len(unsettled))]
-			refund = min(call.n, rnd.Int64N(2*call.n+1))
+			refund = min(call.N, rnd.Int64N(2*call.N+1))
 		}
-		assert.NoError(t, l.RefundCharge(ctx, key, refund, call.at))
-		call.n -= refund
+		assert.NoError(t, l.RefundCharge(ctx, key, refund, call.At))
+		call.N -= refund
 	}
 }
 
@@ -222,14 +223,14 @@ func (h *refundHistory) check(t *testing.T, c redis.Cmdable, prefix string) {
 			total += events[i]
 		}
 
-		slices.SortFunc(calls, func(a, b *rollingCall) int { return cmp.Compare(b.at.UnixMicro(), a.at.UnixMicro()) })
+		slices.SortFunc(calls, func(a, b *rollingtest.Call) int { return cmp.Compare(b.At.UnixMicro(), a.At.UnixMicro()) })
 		next := len(entries) - 1
 		for _, call := range calls {
-			for ; next >= 0 && int64(entries[next].Score) >= call.at.UnixMicro(); next-- {
+			for ; next >= 0 && int64(entries[next].Score) >= call.At.UnixMicro(); next-- {
 				logged += events[next]
 			}
-			kept += call.n
-			require.GreaterOrEqual(t, logged, kept, "key %s: events since %v", key, call.at)
+			kept += call.N
+			require.GreaterOrEqual(t, logged, kept, "key %s: events since %v", key, call.At)
 		}
 		assert.Equal(t, kept, total, "key %s", key)
 	}

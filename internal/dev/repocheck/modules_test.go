@@ -147,13 +147,3 @@ func TestUninstallable(t *testing.T) {
 		}
 	}
 }
-
-// The two modules cannot share the Rolling oracle, so a fix to one copy must reach the other.
-func TestRollingOraclesMatch(t *testing.T) {
-	const name = "rolling_oracle_test.go"
-	copies := files(t, func(file string) bool { return path.Base(file) == name })
-	require.Len(t, copies, 2)
-	_, local, _ := strings.Cut(copies["ratelimit/"+name], "\n") // after the package clause
-	_, redis, _ := strings.Cut(copies["ratelimit/redislimit/"+name], "\n")
-	assert.Equal(t, local, redis)
-}
