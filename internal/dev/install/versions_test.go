@@ -77,7 +77,9 @@ func TestUpgradeCommand(t *testing.T) {
 	for _, module := range used {
 		u.run("get", module+"@"+release)
 	}
+	u.write("main.go", "package main\n\nimport (\n_ \""+strings.Join(used, "\"\n_ \"")+"\"\n)\n\nfunc main() {}\n")
 	u.run("get", library+"/...@latest")
+	u.run("mod", "tidy") // also resolves the imports of the modules' tests
 
 	var ours []string
 	for module, version := range versions(t, u.dir) {
