@@ -11,9 +11,8 @@ import (
 // AddHash, and do not use it to shard keys across filters.
 //
 // A key is a column value in its PLAIN encoding: the little-endian bytes of its physical type (4 for
-// INT32, which also stores 8- and 16-bit integers), or a byte array without its length prefix. For the
-// list of types, see
-// https://github.com/distkit/distkit/blob/main/docs/bloom.md#read-and-write-parquet-bloom-filters.
+// FLOAT and INT32, which also stores 8- and 16-bit integers, 8 for DOUBLE and INT64, and 12 for INT96),
+// or a byte array without its length prefix.
 //
 // The format requires filters to be smaller than 2 GiB. Some readers accept at most 128 MiB, and
 // some require WithPowerOfTwo.

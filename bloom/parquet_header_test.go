@@ -36,8 +36,8 @@ func TestReadParquet(t *testing.T) {
 }
 
 // testdata/parquet/sample.parquet was written by github.com/parquet-go/parquet-go v0.32.0. It has
-// 100 rows and four columns, each with a Bloom filter. The keys below are encoded as described in
-// docs/bloom.md.
+// 100 rows and four columns, each with a Bloom filter. The keys below are encoded as described for
+// NewParquet.
 func TestReadParquetInterop(t *testing.T) {
 	file := must(os.ReadFile("testdata/parquet/sample.parquet"))
 	for column, c := range map[string]struct {

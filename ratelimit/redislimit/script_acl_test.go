@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// acl is the ACL command shown in docs/ratelimit/redis.md.
+// acl is the ACL command shown in docs/redis.md.
 const acl = "ACL SETUSER limiter on >PASSWORD ~ratelimit:* +evalsha +eval +time +get +set +pttl +del +ping +cluster|slots +asking"
 
-// slotsCommands lists the additional permissions that docs/ratelimit/redis.md grants for Slots.
+// slotsCommands lists the additional permissions that docs/redis.md grants for Slots.
 // slotsACL combines them with acl.
 const (
 	slotsCommands = "+zadd +zrem +zcount +zscore +zremrangebyscore +pexpire"

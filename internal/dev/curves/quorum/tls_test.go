@@ -51,7 +51,7 @@ func (s *tlsSetup) configure(server *http.Server) {
 
 func (s *tlsSetup) client() *tls.Config { return &tls.Config{RootCAs: s.roots, ServerName: serverName} }
 
-// recommendedTransport returns the transport shown in docs/quorum.md, modified to dial the
+// recommendedTransport returns the transport from httpquorum's ExampleWithHTTPClient, modified to dial the
 // simulated network.
 func recommendedTransport(t *testing.T, w *curves.World, tlsConfig *tls.Config) *http.Transport {
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
