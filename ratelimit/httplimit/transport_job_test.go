@@ -60,7 +60,7 @@ func TestTransportJobWithUnpacedPerSecondLimit(t *testing.T) {
 	}
 }
 
-// The tests below verify the pacing settings recommended in docs/ratelimit/clients.md.
+// The tests below verify the pacing settings recommended in the comment on WithPacing.
 
 func TestPacingWithWorkerPool(t *testing.T) {
 	for _, perMinute := range []int64{12, 60, 600} {
