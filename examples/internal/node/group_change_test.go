@@ -74,7 +74,7 @@ func (g *group) missed(at string, keys []string) int {
 // dropPuts fails all writes, hints and read repairs that are sent to the named nodes.
 func (g *group) dropPuts(names ...string) { g.noPuts.Store(&names) }
 
-// partition separates the named nodes from the others, and waits until the nodes have noticed. With no
+// partition separates the named nodes from the others, and waits until the others have noticed. With no
 // names, it heals the network.
 func (g *group) partition(names ...string) {
 	g.setLinks(func(from, to string, _ *http.Request) error {
@@ -89,10 +89,8 @@ func (g *group) partition(names ...string) {
 	// has seen only a gap or two, so one late heartbeat can make it take longer than settleTime.
 	noticed := func() bool {
 		for from, n := range g.nodes {
-			for _, to := range g.names {
-				if slices.Contains(names, from) != slices.Contains(names, to) && n.members.Up(to) {
-					return false
-				}
+			if !slices.Contains(names, from) && slices.ContainsFunc(names, n.members.Up) {
+				return false
 			}
 		}
 		return true
