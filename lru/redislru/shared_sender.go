@@ -5,24 +5,26 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/distkit/distkit/lru/redislru/internal/batch"
 	"github.com/distkit/distkit/lru/redislru/internal/transport"
 	"github.com/redis/go-redis/v9"
 )
 
-// This file has the Send functions for shared_store.go.
+// This file has the Send functions for shared_store.go and shared_many.go.
 
 // sendSharedReads pipelines a GET and a PTTL per request. If a write comes between them, its invalidation
 // drops the result.
 func (s sender) sendSharedReads(ctx context.Context, _ *redis.Client, calls [][]*request) {
 	requests := slices.Concat(calls...)
-	pipe := s.client.Pipeline()
-	gets, ttls := make([]*redis.StringCmd, len(requests)), make([]*redis.DurationCmd, len(requests))
-	for i, r := range requests {
-		gets[i] = pipe.Get(ctx, r.Key)
-		ttls[i] = pipe.PTTL(ctx, r.Key)
+	cmds := make([]redis.Cmder, 0, 2*len(requests))
+	for _, r := range requests {
+		var key any = r.Key // allocates once for both commands
+		cmds = append(cmds, redis.NewStringCmd(ctx, "get", key), redis.NewDurationCmd(ctx, time.Millisecond, "pttl", key))
 	}
+	pipe := s.client.Pipeline()
+	_ = pipe.BatchProcess(ctx, cmds...) // queueing cannot fail
 	if s.client.Sharded() {
 		transport.Exec(ctx, pipe)
 	} else {
@@ -30,15 +32,16 @@ func (s sender) sendSharedReads(ctx context.Context, _ *redis.Client, calls [][]
 	}
 
 	for i, r := range requests {
-		stored, err := gets[i].Bytes()
+		get, ttl := cmds[2*i].(*redis.StringCmd), cmds[2*i+1].(*redis.DurationCmd)
+		stored, err := get.Bytes()
 		r.Payload.missing = errors.Is(err, redis.Nil)
 		if r.Payload.missing {
 			continue
 		}
-		r.Err = cmp.Or(err, ttls[i].Err())
+		r.Err = cmp.Or(err, ttl.Err())
 		if r.Err == nil {
 			r.Payload.reply = stored
-			r.Payload.ttl = ttls[i].Val()
+			r.Payload.ttl = ttl.Val()
 			r.ReplySize.Observe(len(stored))
 		}
 	}
