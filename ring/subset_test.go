@@ -157,3 +157,69 @@ func TestSubsetOfDecodedRing(t *testing.T) {
 		require.Equal(t, want.Fingerprint(), got.Fingerprint())
 	}
 }
+
+// Under every option, a subset must equal a ring built from its nodes, and so must the result of removing the
+// other nodes. The sizes cover both rebuilding the ring and filtering its tokens.
+func TestSubsetMatchesNew(t *testing.T) {
+	secret := ring.WithSecret(testkit.Secret([16]byte{1}))
+	envoy := ring.WithEnvoyRing(256, 4096)
+	nodes := nodesInZones(40, 3)
+	for i := range nodes {
+		nodes[i].Weight = float64(1 + i%3)
+	}
+	for name, test := range map[string]struct{ opts, decodeOpts []ring.Option }{
+		"default":       {},
+		"virtual nodes": {opts: []ring.Option{ring.WithVirtualNodes(3)}},
+		"secret":        {[]ring.Option{secret}, []ring.Option{secret}},
+		"tolerance":     {opts: []ring.Option{ring.WithTolerance(0.05), ring.WithVirtualNodes(32)}},
+		"custom tokens": {opts: []ring.Option{ring.WithTokens(ring.KetamaTokens), ring.WithVirtualNodes(16)}},
+		"libmemcached":  {opts: []ring.Option{ring.WithLibmemcached()}},
+		"twemproxy":     {opts: []ring.Option{ring.WithTwemproxy("")}},
+		"nginx":         {opts: []ring.Option{ring.WithNginx()}},
+		"envoy":         {[]ring.Option{envoy}, []ring.Option{envoy}},
+		"envoy order":   {[]ring.Option{envoy, ring.WithEnvoyOrder()}, []ring.Option{envoy, ring.WithEnvoyOrder()}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			original := must(ring.New(nodes, test.opts...))
+			decoded := must(ring.New(nil, test.decodeOpts...))
+			require.NoError(t, decoded.UnmarshalBinary(must(original.MarshalBinary())))
+			parents := []*ring.Ring{original, decoded}
+			if name == "envoy order" { // the encoding omits the order
+				_, err := decoded.Subset(1, 4)
+				require.ErrorIs(t, err, ring.ErrIncompatible)
+				parents = parents[:1]
+			}
+			for _, k := range []int{1, 4, 5, 39} {
+				chosen := idsOf(must(original.Subset(uint64(k), k)))
+				var kept []ring.Node
+				var others []string
+				for _, n := range nodes {
+					if chosen[n.ID] {
+						kept = append(kept, n)
+					} else {
+						others = append(others, n.ID)
+					}
+				}
+				require.Len(t, kept, k)
+				want := must(ring.New(kept, test.opts...))
+				for _, r := range parents {
+					for _, got := range []*ring.Ring{must(r.Subset(uint64(k), k)), must(r.Remove(others...))} {
+						require.Equal(t, ring.Layout(want), ring.Layout(got), "%d nodes", k)
+						require.Equal(t, want.Fingerprint(), got.Fingerprint(), "%d nodes", k)
+						require.Equal(t, must(want.MarshalBinary()), must(got.MarshalBinary()), "%d nodes", k)
+					}
+				}
+			}
+		})
+	}
+}
+
+// A small subset must not allocate a buffer for all of the ring's tokens, which takes 4 MB here.
+func TestSubsetAllocation(t *testing.T) {
+	testkit.SkipIfShortOrInstrumented(t)
+	for name, opts := range map[string][]ring.Option{"default": nil, "custom tokens": {ring.WithTokens(ring.EnvoyTokens)}} {
+		r := must(ring.New(nodesInZones(1000, 3), opts...))
+		allocated := testkit.AllocatedBytes(func() { must(r.Subset(1, 6)) })
+		assert.Less(t, allocated, uint64(400_000), name)
+	}
+}
