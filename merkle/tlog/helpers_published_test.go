@@ -43,3 +43,16 @@ func publish(t testing.TB, n int) (memDir, *tlog.Appender) {
 	require.NoError(t, a.Flush(f.write))
 	return f, a
 }
+
+// tilesOfSize returns a published log of n entries, each with the given size in bytes.
+func tilesOfSize(t testing.TB, n, size int) *tlog.Tiles {
+	f := memDir{}
+	a := must(tlog.OpenAppender(0, tlog.EmptyRoot(), f.read))
+	for i := range n {
+		e := make([]byte, size)
+		copy(e, entry(i))
+		must(a.Append(e))
+	}
+	require.NoError(t, a.Flush(f.write))
+	return must(tlog.OpenTiles(a.Size(), a.Root(), f.read))
+}

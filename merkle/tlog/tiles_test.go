@@ -378,3 +378,29 @@ func TestEntriesWithPanicOrGoexit(t *testing.T) {
 		require.ErrorContains(t, last, want)
 	}
 }
+
+// A retained entry must not keep its bundle of 256 kB alive.
+func TestRetainedEntryMemory(t *testing.T) {
+	const bundles, size = 8, 1000
+	tiles := tilesOfSize(t, bundles*tlog.TileWidth, size)
+	for name, firstOfBundle := range map[string]func(index uint64) []byte{
+		"Entry": func(index uint64) []byte { return must(tiles.Entry(index)) },
+		"Entries": func(index uint64) []byte {
+			for e, err := range tiles.Entries(index) {
+				return must(e, err)
+			}
+			return nil
+		},
+	} {
+		live := testkit.LiveBytes(func() any {
+			var kept [][]byte
+			for i := range uint64(bundles) {
+				kept = append(kept, firstOfBundle(i*tlog.TileWidth))
+				require.Len(t, kept[i], size)
+			}
+			return kept
+		})
+		assert.Less(t, live, uint64(tlog.TileWidth*size), name)
+	}
+	runtime.KeepAlive(tiles)
+}
