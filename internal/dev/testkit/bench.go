@@ -3,6 +3,8 @@ package testkit
 import (
 	"math/rand/v2"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -50,5 +52,22 @@ func PerKeyParallel[T any](b *testing.B, keys []string, f func(key string) T) {
 			f(keys[i])
 		}
 	})
+	b.StopTimer()
+}
+
+// PerGoroutine benchmarks f on exactly n goroutines, whatever GOMAXPROCS is, and passes it the goroutine's index.
+func PerGoroutine(b *testing.B, n int, f func(goroutine int)) {
+	var started atomic.Int64
+	var wg sync.WaitGroup
+	b.ReportAllocs()
+	b.ResetTimer()
+	for g := range n {
+		wg.Go(func() {
+			for started.Add(1) <= int64(b.N) {
+				f(g)
+			}
+		})
+	}
+	wg.Wait()
 	b.StopTimer()
 }
