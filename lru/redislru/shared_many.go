@@ -24,7 +24,8 @@ import (
 //     unless the previous call found large values or had a failure. (TestSharedGetManyDuringHang)
 //
 //  2. Later groups are as large as a batch may be, given the call's mean reply size so far, and maxLoads of them
-//     can be in flight. (TestSharedGetManyRoundTrips)
+//     can be in flight. (TestSharedGetManyRoundTrips) A sample can miss rare large values, so if the previous call
+//     had any, its mean is a lower bound. (TestSharedGetManyWithRareLargeValues)
 //
 //  3. If a group gets no reply, its keys and the node's remaining ones are read singly, so that one key cannot
 //     fail others. (TestSharedGetManyWithOversizedValue)
@@ -34,9 +35,16 @@ import (
 //
 //  5. Nodes get equal shares of maxLoads, so that a hung one cannot take them all.
 //     (TestSharedGetManyWithHungMaster)
+//
+//  6. Concurrent calls on one client divide the keys that rule 2 allows in flight, down to maxLoads keys each.
+//     (TestSharedGetManyWithConcurrentCalls)
 
 // maxDrainTimeouts limits the wait in rule 4, as a multiple of the timeout, because the node may be down.
 const maxDrainTimeouts = 8
+
+// rareSizeRatio defines rule 2's rare large values, as a multiple of the mean size. If fewer than one in this many
+// values is large, a sample misses them all with a probability above 1%.
+const rareSizeRatio = 4
 
 // manyRead schedules the reads of one GetMany. Only the caller's goroutine changes it.
 type manyRead struct {
@@ -48,20 +56,32 @@ type manyRead struct {
 	slots    int // the sum of the queues' slots
 	finished chan *missGroup
 
-	replies, bytes int  // keys that got a reply, and the size of their names and values
-	failed         bool // some read failed or was slow
+	replies replySizes
+	failed  bool // some read failed or was slow
 }
+
+// replySizes summarizes the keys that got a reply. A key's size is that of its name and value.
+type replySizes struct{ count, total, largest int }
+
+func (s *replySizes) add(other replySizes) {
+	s.count += other.count
+	s.total += other.total
+	s.largest = max(s.largest, other.largest)
+}
+
+func (s *replySizes) mean() int { return s.total / max(1, s.count) }
 
 // nodeQueue holds the misses for one node.
 type nodeQueue struct {
-	node    string // see server.nodeOf
-	pending []int
-	slots   int // how much of maxLoads is in use: one per group in flight, or one per key of a sample
+	node      string // see server.nodeOf
+	unbatched bool   // the keys are invalid, or their node is unknown
+	pending   []int
+	slots     int // how much of maxLoads is in use; see take
 
 	replied bool // some key got a reply
 	sampled bool // replied, and the whole sample has finished
 	paused  bool // no group starts until those in flight have finished
-	singly  bool // each key is read as by Get
+	singly  bool // each group has one key
 
 	slowKeys    int  // keys in groups that served stale copies for lack of a reply
 	preferStale bool // slowKeys has reached the node's share, so it is probably hung
@@ -73,7 +93,7 @@ type missGroup struct {
 	indexes []int
 	slots   int
 
-	singly, sampled, preferStale bool // the queue's fields when the group started
+	sampled, preferStale bool // the queue's fields when the group started
 
 	outcome tier.Outcome
 	trip    atomic.Pointer[roundTrip] // nil if nothing was sent, or if the group stopped waiting for it
@@ -81,20 +101,32 @@ type missGroup struct {
 
 // roundTrip summarizes the reads that a group sent.
 type roundTrip struct {
-	replies, bytes int
-	failed         bool            // some key got no reply
-	inFlight       <-chan struct{} // if the reads were abandoned, this is closed when they end
+	replies  replySizes
+	failed   bool            // some key got no reply
+	inFlight <-chan struct{} // if the reads were abandoned, this is closed when they end
 }
 
 // readMany resolves misses, whose Redis keys are names.
 func (s *sharedStore) readMany(ctx context.Context, misses tier.Misses, names []string) {
 	m := &manyRead{store: s, misses: misses, names: names, finished: make(chan *missGroup, maxLoads)}
 	m.splitByNode(ctx)
+	if len(names) > maxLoads {
+		calls := &s.link.server.hub.largeGetManys
+		calls.Add(1)
+		defer calls.Add(-1)
+	}
 	for m.startGroups(ctx); m.slots > 0; m.startGroups(ctx) {
 		m.finish(<-m.finished)
 	}
-	if failed := m.failed || ctx.Err() != nil; failed || m.replies > 0 {
-		s.sampleSingly.Store(failed || m.keysThatFit() == 1)
+	if failed := m.failed || ctx.Err() != nil; failed || m.replies.count > 0 {
+		s.sampleSingly.Store(failed || batch.KeysThatFit(m.replies.mean()) == 1)
+	}
+	if m.replies.count > maxLoads {
+		minMean := 0
+		if m.replies.largest > rareSizeRatio*m.replies.mean() {
+			minMean = m.replies.mean()
+		}
+		s.minMeanSize.Store(int64(minMean))
 	}
 }
 
@@ -102,7 +134,7 @@ func (s *sharedStore) readMany(ctx context.Context, misses tier.Misses, names []
 func (m *manyRead) splitByNode(ctx context.Context) {
 	server := m.store.link.server
 	sharded := server.hub.client.Sharded()
-	unbatched := &nodeQueue{singly: true} // invalid keys, and those whose node is unknown
+	unbatched := &nodeQueue{unbatched: true, singly: true}
 	m.queues = append(m.queues, unbatched)
 	byNode := map[string]*nodeQueue{}
 	for _, i := range rand.Perm(len(m.names)) {
@@ -120,6 +152,9 @@ func (m *manyRead) splitByNode(ctx context.Context) {
 
 // share returns how many slots each unfinished queue may use.
 func (m *manyRead) share() int {
+	if len(m.names) <= maxLoads {
+		return maxLoads // every key can have a slot
+	}
 	unfinished := 0
 	for _, q := range m.queues {
 		if q.slots > 0 || len(q.pending) > 0 {
@@ -128,9 +163,6 @@ func (m *manyRead) share() int {
 	}
 	return max(1, maxLoads/max(1, unfinished))
 }
-
-// keysThatFit returns the size of a group after the sample. Some key must have had a reply.
-func (m *manyRead) keysThatFit() int { return batch.KeysThatFit(m.bytes / m.replies) }
 
 // startGroups starts every group that can start.
 func (m *manyRead) startGroups(ctx context.Context) {
@@ -148,35 +180,36 @@ func (m *manyRead) startGroups(ctx context.Context) {
 	}
 }
 
-// take dequeues q's next group, which uses at most free slots.
+// take dequeues q's next group, which uses at most free slots. A slot stands for one key of a sample, or for this
+// call's part of a full batch under rule 6.
 func (m *manyRead) take(q *nodeQueue, free int) *missGroup {
-	g := &missGroup{queue: q, slots: 1, singly: q.singly, sampled: q.sampled, preferStale: q.preferStale}
-	keys := 1
+	limit, perSlot := 1, 1
 	switch {
 	case q.singly:
 	case q.sampled:
-		keys = min(len(q.pending), m.keysThatFit())
+		limit = batch.KeysThatFit(max(m.replies.mean(), int(m.store.minMeanSize.Load())))
+		calls := m.store.link.server.hub.largeGetManys.Load()
+		perSlot = max(1, limit/max(1, int(calls)))
 	case !m.store.sampleSingly.Load():
-		keys = min(len(q.pending), free)
-		g.slots = keys
+		limit = maxLoads
 	}
+	keys := min(len(q.pending), limit, free*perSlot)
+	g := &missGroup{queue: q, slots: (keys + perSlot - 1) / perSlot, sampled: q.sampled, preferStale: q.preferStale}
 	g.indexes, q.pending = q.pending[:keys], q.pending[keys:]
 	return g
 }
 
 // resolve runs g on its own goroutine.
 func (m *manyRead) resolve(ctx context.Context, g *missGroup) {
-	if g.singly {
+	if g.queue.unbatched || g.preferStale {
 		g.outcome.Slow = m.misses.ResolveOne(ctx, g.indexes[0], g.preferStale)
 		return
 	}
 
-	// A timeout after the sample usually means that the group was too large, which is no reason to serve stale
-	// copies. A shorter WithStaleAfter still applies.
-	config := m.store.link.values.config
+	// A delay or timeout after the sample usually means that the group was too large, which is no reason to serve
+	// stale copies.
 	speculative := g.sampled && len(g.indexes) > 1
-	preferFresh := speculative && config.staleAfter >= config.timeout
-	g.outcome = m.misses.Resolve(ctx, g.indexes, preferFresh, func(ctx context.Context, indexes []int) []tier.Loaded {
+	g.outcome = m.misses.Resolve(ctx, g.indexes, speculative, func(ctx context.Context, indexes []int) []tier.Loaded {
 		names := make([]string, len(indexes))
 		for k, i := range indexes {
 			names[k] = m.names[i]
@@ -188,7 +221,7 @@ func (m *manyRead) resolve(ctx context.Context, g *missGroup) {
 
 	// Rule 4 does not apply to keys with stale copies, which must not wait that long in an outage.
 	if trip := g.trip.Load(); speculative && trip != nil && trip.inFlight != nil && !g.outcome.HasStale {
-		sleep(ctx, time.Duration(min(len(g.indexes), maxDrainTimeouts))*min(config.timeout, maxDuration), trip.inFlight)
+		sleep(ctx, time.Duration(min(len(g.indexes), maxDrainTimeouts))*min(m.store.link.server.timeout, maxDuration), trip.inFlight)
 	}
 }
 
@@ -203,12 +236,11 @@ func (m *manyRead) finish(g *missGroup) {
 		}
 	}
 	if trip := g.trip.Load(); trip != nil {
-		m.replies += trip.replies
-		m.bytes += trip.bytes
-		q.replied = q.replied || trip.replies > 0
+		m.replies.add(trip.replies)
+		q.replied = q.replied || trip.replies.count > 0
 		if trip.failed {
 			m.failed, q.singly = true, true
-			q.paused = q.sampled && len(g.indexes) > 1 // rule 4
+			q.paused = q.sampled && (q.paused || len(g.indexes) > 1) // rule 4
 		}
 	}
 	if !q.sampled && !q.singly {
@@ -270,8 +302,8 @@ func (s *sharedStore) readTogether(ctx context.Context, node string, names []str
 			}
 		default:
 			nodeErr = nil
-			trip.replies++
-			trip.bytes += len(r.Key) + len(r.Payload.reply)
+			size := len(r.Key) + len(r.Payload.reply)
+			trip.replies.add(replySizes{count: 1, total: size, largest: size})
 			result.Value, result.TTL, result.Err = s.parse(r, ops[i], seq)
 			continue
 		}

@@ -117,16 +117,62 @@ func TestSharedGetJoinsGroupThatTimesOut(t *testing.T) {
 	})
 }
 
-// A group that was too large is no reason to serve stale copies.
-func TestSharedGetManyPrefersFreshValues(t *testing.T) {
+// The link can deliver 16 values per call within the timeout, but not 16 groups per call.
+func TestSharedGetManyWithConcurrentCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		link := newFakeLink(time.Millisecond, 5*megabit)
-		c := link.open(t, WithStaleIfError(time.Hour))
-		readAll(t, c, link.fill("", 300, 1))
-		c.local.ExpireAll()
-		readAll(t, c, link.fill("", 300, 1000))
-		assert.Zero(t, c.Stats().Local.StaleAnswers)
+		link := newFakeLink(time.Millisecond, 100*megabit)
+		link.packet = math.MaxInt32
+		c := link.open(t)
+		wait := goEach(numberedKeys(20), func(prefix string) {
+			n, took, err := countMany(t.Context(), c, link.fill(prefix+"/", 300, 1000))
+			assert.NoError(t, err)
+			assert.Equal(t, 300, n)
+			assert.Less(t, took, 520*time.Millisecond, "the values need 490 ms")
+		})
+		time.Sleep(linkTimeout / 4)
+		_, err := c.Get(t.Context(), "other")
+		assert.ErrorIs(t, err, lru.ErrNotFound)
+		wait()
+
+		link.trips.Store(0)
+		readAll(t, c, link.fill("later", 1000, 20))
+		assert.EqualValues(t, 11, link.trips.Load(), "finished calls must not shrink the groups")
 	})
+}
+
+// Half of all samples miss the large values, so only an earlier call can tell that groups would time out.
+func TestSharedGetManyWithRareLargeValues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		link := newFakeLink(time.Millisecond, 100*megabit)
+		link.packet = 16 << 10
+		c := link.open(t)
+		keys := append(link.fill("small", 960, 10), link.fill("large", 40, 100_000)...)
+		readAll(t, c, keys)
+		for range 8 {
+			c.local.ExpireAll()
+			assert.Less(t, readAll(t, c, keys), 350*time.Millisecond, "the values need 323 ms")
+		}
+
+		// Neither similar sizes nor an older call limit the groups.
+		readAll(t, c, link.fill("all large", 32, 100_000))
+		link.trips.Store(0)
+		readAll(t, c, link.fill("later", 1000, 20))
+		assert.EqualValues(t, maxLoads+10, link.trips.Load(), "a sample of single keys, and ten groups")
+	})
+}
+
+// A group that is slow or too large is no reason to serve stale copies.
+func TestSharedGetManyPrefersFreshValues(t *testing.T) {
+	for staleAfter, bitRate := range map[time.Duration]int{linkTimeout: 5 * megabit, 10 * time.Millisecond: 100 * megabit} {
+		synctest.Test(t, func(t *testing.T) {
+			link := newFakeLink(time.Millisecond, bitRate)
+			c := link.open(t, WithStaleIfError(time.Hour), WithStaleAfter(staleAfter))
+			readAll(t, c, link.fill("", 300, 1))
+			c.local.ExpireAll()
+			readAll(t, c, link.fill("", 300, 1000))
+			assert.Zero(t, c.Stats().Local.StaleAnswers, staleAfter)
+		})
+	}
 }
 
 func TestSharedGetManyDuringHang(t *testing.T) {
@@ -317,17 +363,23 @@ func TestSharedGetManyWithHungMaster(t *testing.T) {
 	tr := new(traffic)
 	client.OnNewNode(func(node *redis.Client) { node.AddHook(tr) })
 	keys, hung := numberedKeys(600), nodes[1]
-	var healthy []string
+	var healthy, unhealthy []string
 	for _, key := range keys {
 		require.NoError(t, client.Set(t.Context(), sharedPrefix+key, storedText(key), time.Hour).Err())
 		if must(client.MasterForKey(t.Context(), sharedPrefix+key)).Options().Addr != hung.addr {
 			healthy = append(healthy, key)
+		} else {
+			unhealthy = append(unhealthy, key)
 		}
 	}
 	c := openStrings(t, client, WithTimeout(10*longTimeout), WithMaxStaleness(time.Hour))
 	tr.take(isOperation)
 	readAll(t, c, keys)
 	assert.LessOrEqual(t, len(tr.take(isOperation)), 3*(1+3), "a sample and up to three groups per master")
+
+	c.local.ExpireAll()
+	readAll(t, c, append(healthy[:14:14], unhealthy[0]))
+	assert.LessOrEqual(t, len(tr.take(isOperation)), 3, "a small call takes one round trip per master")
 
 	c.local.ExpireAll()
 	signal(t, hung.pid, "STOP")
