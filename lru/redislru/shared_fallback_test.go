@@ -3,6 +3,7 @@ package redislru
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -73,7 +74,9 @@ func TestSharedAbsentKeysDisplaceNoValues(t *testing.T) {
 		require.NoError(t, c.Set(t.Context(), "written"+strconv.Itoa(i), "on"))
 	}
 	absent := numberedKeys(3000)
-	require.Empty(t, must(c.GetMany(t.Context(), absent)))
+	for keys := range slices.Chunk(absent, 500) { // each call reads its keys in any order
+		require.Empty(t, must(c.GetMany(t.Context(), keys)))
+	}
 
 	startOutage()
 	for i := range 100 {
