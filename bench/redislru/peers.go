@@ -27,11 +27,12 @@ var ada = &user{"Ada Lovelace", "ada@example.com", 36}
 
 // cache is a common adapter for each library's two-level cache (in-process and Redis).
 type cache struct {
-	get    func(key string) *user
-	load   func(key string) *user // like get, but loads from the database on a Redis miss
-	set    func(key string, u *user)
-	update func(key string, change func(*user)) // atomic; nil unless a row uses it
-	close  func()
+	get     func(key string) *user
+	load    func(key string) *user // like get, but loads from the database on a Redis miss
+	set     func(key string, u *user)
+	update  func(key string, change func(*user)) // atomic; nil unless a row uses it
+	getMany func(keys []string) map[string]*user // only for the GetMany row
+	close   func()
 }
 
 const ttl = time.Hour
