@@ -105,7 +105,7 @@ func loadingRows() []bar.Row {
 		loadingBenchmark{entries, entries, cycle, lru.NoTimeout, context.Background, plainLRU}.row("`GetOrLoad`, miss, with `NoTimeout` and `context.Background`", newGetOrLoad),
 		loadingBenchmark{ampleCapacity, entries, requests, time.Minute, requestContext, plainLRU}.row("`Backed.Get`, hit, 100,000 keys", newBacked),
 		loadingBenchmark{2 * few, few, fewRequests, time.Minute, requestContext, plainLRU}.row("`Backed.Get`, hit, 1,000 keys", newBacked),
-		{Name: "`Backed.GetMany`, 100 keys, 50% misses", Ours: func() bar.Op {
+		{Name: "`Backed.GetMany`, 100 keys, 50% misses", Note: "distkit expires values by default, which otter does not", Ours: func() bar.Op {
 			return halfMissOp(bar.Must(lru.NewBacked(entries, instantStore{}, lru.Backing[string]{})).GetMany)
 		}, Peers: bar.Peers{"otter": func() bar.Op {
 			c := bar.Must(otter.New(&otter.Options[string, *user]{MaximumSize: entries}))
