@@ -5,7 +5,7 @@ module github.com/distkit/distkit/ratelimit/grpclimit
 go 1.26.0
 
 require (
-	github.com/distkit/distkit v0.0.0-20270105183101-b0fd3485bcd5
+	github.com/distkit/distkit v0.0.0-20270105183803-059bf7622d9a
 	github.com/stretchr/testify v1.8.4
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260921155816-b14227669459
 	google.golang.org/grpc v1.86.0
