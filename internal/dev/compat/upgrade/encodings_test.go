@@ -129,26 +129,7 @@ func TestReleaseWroteTestdata(t *testing.T) {
 
 // newFormats lists the subjects whose current encoding the latest release cannot decode, because it has a
 // new format version. Each maps to a phrase from its upgrade step in CHANGELOG.md. Empty it after a release.
-var newFormats = map[string]string{
-	"lru/backed":                              cacheSnapshots,
-	"lru/lifetimes":                           cacheSnapshots,
-	"lru/sliding-lifetimes":                   cacheSnapshots,
-	"ratelimit/burst":                         keyedSnapshots,
-	"ratelimit/empty":                         keyedSnapshots,
-	"ratelimit/fixed-window":                  keyedSnapshots,
-	"ratelimit/fixed-window-several-limits":   keyedSnapshots,
-	"ratelimit/into-another-limit":            keyedSnapshots,
-	"ratelimit/overdrawn":                     keyedSnapshots,
-	"ratelimit/sliding-window":                keyedSnapshots,
-	"ratelimit/sliding-window-several-limits": keyedSnapshots,
-	"ratelimit/token-bucket":                  keyedSnapshots,
-	"ratelimit/token-bucket-several-limits":   keyedSnapshots,
-}
-
-const (
-	cacheSnapshots = "cannot read a cache snapshot that has TTLs"
-	keyedSnapshots = "cannot read a new `Keyed` snapshot"
-)
+var newFormats = map[string]string{}
 
 // Servers exchange encodings during a rolling upgrade, so the latest release must decode the current
 // code's encodings, except those in newFormats. It must return its own recorded query results, or the
