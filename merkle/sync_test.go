@@ -64,6 +64,28 @@ func TestSync(t *testing.T) {
 	}
 }
 
+// A finished initiator would find no differences, whatever has changed since.
+func TestSyncWithFinishedInitiator(t *testing.T) {
+	for _, diffs := range []int{0, 5} {
+		a, b := replicas(rand.New(rand.NewPCG(15, 16)), distributions["uniform"], 100, diffs)
+		initiator, responder := must(treeOf(t, a).Initiate()), must(treeOf(t, b).Respond())
+		near, far := net.Pipe()
+		ended := make(chan error)
+		go func() {
+			_, err := merkle.SyncAll(far, responder)
+			ended <- err
+		}()
+		require.Len(t, must(merkle.SyncAll(near, initiator)), len(difference(a, b)))
+		require.NoError(t, <-ended)
+
+		const want = "merkle: the session has finished; call Initiate for each comparison"
+		_, err := merkle.SyncAll(new(bytes.Buffer), initiator)
+		assert.EqualError(t, err, want)
+		_, _, err = initiator.Next(nil, nil)
+		assert.EqualError(t, err, want)
+	}
+}
+
 // Breaking out of the initiator's loop ends the session cleanly on both sides. A truncated stream
 // is an error on both sides.
 func TestSyncEarlyTermination(t *testing.T) {
