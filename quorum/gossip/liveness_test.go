@@ -220,3 +220,13 @@ func requireBetween(t *testing.T, limits [2]int, seconds int) {
 	require.GreaterOrEqual(t, seconds, limits[0])
 	require.LessOrEqual(t, seconds, limits[1])
 }
+
+// One stall among a new member's first gaps must not multiply the time to detect its crash.
+func TestDetectorAfterEarlyStall(t *testing.T) {
+	d := gossip.NewDetector(time.Second)
+	d.Beat(noon)
+	d.Beat(noon.Add(9 * time.Second))
+	require.Equal(t, 1, d.Gaps())
+	const mean = (9 + 7*1) / 8.0
+	require.InDelta(t, 0.4343/mean, d.Phi(noon.Add(10*time.Second)), 1e-3)
+}
