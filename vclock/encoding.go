@@ -41,8 +41,8 @@ func (c *Clock) UnmarshalBinary(data []byte) error {
 	return nil
 }
 
-// AppendText appends the clock as a token for URLs, headers and cookies: its binary form in
-// base64url without padding (RFC 4648, section 5). It returns the same errors as AppendBinary.
+// AppendText appends the clock's binary form in base64url without padding (RFC 4648, section 5). The text
+// grows with each ID, so it can exceed a cookie's 4,096 bytes. It returns the same errors as AppendBinary.
 func (c Clock) AppendText(dst []byte) ([]byte, error) {
 	bin, err := c.MarshalBinary()
 	if err != nil {
