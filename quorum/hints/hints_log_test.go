@@ -112,6 +112,7 @@ func TestLoggedDiskErrors(t *testing.T) {
 				l := open(t, dir, hints.WithSync(time.Second), hints.WithMaxBytes(1<<20, 1<<20), hints.WithExpired(func(string, int) {}))
 				put(t, l, "a", private, private)
 				defer c.breakDisk()()
+				l.Stats() // takes the lock, which orders the change before the background sync
 				c.use(l)
 				require.ErrorIs(t, l.Close(), failure)
 			})
