@@ -1,6 +1,6 @@
 module github.com/distkit/distkit/examples/cluster
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/distkit/distkit v0.0.0-00010101000000-000000000000

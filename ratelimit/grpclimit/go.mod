@@ -2,7 +2,7 @@ module github.com/distkit/distkit/ratelimit/grpclimit
 
 // go get upgrades a user's dependencies to at least these versions, so keep them no newer than
 // gRPC requires, and keep test dependencies old.
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/distkit/distkit v0.0.0-20270105183803-059bf7622d9a

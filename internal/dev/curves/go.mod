@@ -1,6 +1,6 @@
 module github.com/distkit/distkit/internal/dev/curves
 
-go 1.26.0
+go 1.27.0
 
 replace github.com/distkit/distkit => ../../..
 
