@@ -6,8 +6,8 @@ require (
 	github.com/distkit/distkit v0.0.0-00010101000000-000000000000
 	github.com/hashicorp/memberlist v0.7.0
 	github.com/stretchr/testify v1.12.1
-	go.etcd.io/bbolt v1.5.0
-	golang.org/x/sys v0.50.0
+	go.etcd.io/bbolt v1.5.1
+	golang.org/x/sys v0.51.0
 )
 
 require (

@@ -6,27 +6,24 @@ replace github.com/distkit/distkit => ../../..
 
 require (
 	github.com/distkit/distkit v0.0.0
+	github.com/distkit/distkit/lru/redislru v0.0.0
+	github.com/distkit/distkit/ratelimit/grpclimit v0.0.0
+	github.com/distkit/distkit/ratelimit/redislimit v0.0.0
 	github.com/redis/go-redis/v9 v9.24.1
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/grpc v1.86.0
 )
 
 require (
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
 	go.uber.org/atomic v1.12.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	golang.org/x/exp v0.0.0-20221012211006-4de253d81b95 // indirect
 	golang.org/x/net v0.60.0 // indirect
 	golang.org/x/sys v0.50.0 // indirect
 	golang.org/x/text v0.42.0 // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20260921155816-b14227669459 // indirect
 	google.golang.org/protobuf v1.36.12 // indirect
-)
-
-require (
-	github.com/cespare/xxhash/v2 v2.3.0 // indirect
-	github.com/distkit/distkit/lru/redislru v0.0.0
-	github.com/distkit/distkit/ratelimit/grpclimit v0.0.0
-	github.com/distkit/distkit/ratelimit/redislimit v0.0.0
-	golang.org/x/exp v0.0.0-20221012211006-4de253d81b95 // indirect
 )
 
 replace github.com/distkit/distkit/ratelimit/grpclimit => ../../../ratelimit/grpclimit

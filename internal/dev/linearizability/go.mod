@@ -7,13 +7,11 @@ replace github.com/distkit/distkit => ../../..
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/distkit/distkit v0.0.0
-	github.com/stretchr/testify v1.8.4
+	github.com/stretchr/testify v1.12.1
 )
 
 require (
-	github.com/cespare/xxhash/v2 v2.2.0 // indirect
-	github.com/davecgh/go-spew v1.1.1 // indirect
-	github.com/pmezard/go-difflib v1.0.0 // indirect
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
 	golang.org/x/exp v0.0.0-20221012211006-4de253d81b95 // indirect
-	gopkg.in/yaml.v3 v3.0.1 // indirect
 )

@@ -9,7 +9,7 @@ replace (
 )
 
 require (
-	github.com/alicebob/miniredis/v2 v2.35.0
+	github.com/alicebob/miniredis/v2 v2.41.0
 	github.com/distkit/distkit v0.0.0
 	github.com/distkit/distkit/lru/redislru v0.0.0
 	github.com/distkit/distkit/ratelimit/redislimit v0.0.0
