@@ -108,7 +108,7 @@ func newUser(t *testing.T) *user {
 		"GOWORK=off", "GOTOOLCHAIN=local",
 	)
 	require.NoError(t, os.Mkdir(u.dir, 0o755))
-	u.write("go.mod", "module user\n\ngo 1.26.0\n")
+	u.write("go.mod", "module user\n\ngo 1.27.0\n")
 	return u
 }
 

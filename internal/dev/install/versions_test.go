@@ -12,23 +12,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// olderProgram is the go.mod file of a program last updated no later than December 2025. It
-// requires our published modules' dependencies, plus the modules that a newer x/exp would upgrade.
+// olderProgram is the go.mod file of a program that has our versions of Go, xxhash and the test
+// libraries. Its other modules, such as those that a newer x/exp would upgrade, are from 2025.
 const olderProgram = `module user
 
-go 1.25.0
+go 1.27.0
 
 require (
-	github.com/alicebob/miniredis/v2 v2.35.0
+	github.com/alicebob/miniredis/v2 v2.41.0
 	github.com/cespare/xxhash/v2 v2.3.0
 	github.com/davecgh/go-spew v1.1.1
 	github.com/google/go-cmp v0.7.0
 	github.com/pmezard/go-difflib v1.0.0
 	github.com/redis/go-redis/v9 v9.17.0
-	github.com/stretchr/testify v1.10.0
+	github.com/stretchr/testify v1.12.1
 	github.com/yuin/gopher-lua v1.1.1
 	go.uber.org/atomic v1.11.0
-	go.yaml.in/yaml/v3 v3.0.4
+	go.yaml.in/yaml/v3 v3.0.5
 	golang.org/x/crypto v0.43.0
 	golang.org/x/exp v0.0.0-20250408133849-7e4ce0ab07d0
 	golang.org/x/mod v0.29.0
@@ -51,7 +51,7 @@ var clients = map[string]string{
 	"ratelimit/grpclimit":  "google.golang.org/grpc",
 }
 
-func TestLibraryForcesNoUpgrades(t *testing.T) {
+func TestLibraryForcesNoOtherUpgrades(t *testing.T) {
 	assert.Empty(t, newUser(t).upgradedBy(library+"@"+branch))
 }
 

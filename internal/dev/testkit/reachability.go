@@ -89,7 +89,7 @@ func waitUntilIdle() {
 	for start := time.Now(); time.Since(start) < time.Minute; {
 		runtime.Gosched()
 		const all = true
-		n := runtime.Stack(stacks, all) // runtime/metrics counts runnable goroutines only since Go 1.26
+		n := runtime.Stack(stacks, all) // runtime/metrics gives only approximate counts
 		if n == len(stacks) {
 			stacks = make([]byte, 2*n)
 		} else if !bytes.Contains(stacks[:n], []byte(" [runnable")) {
