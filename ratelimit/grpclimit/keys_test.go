@@ -2,6 +2,7 @@ package grpclimit_test
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/netip"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
 func TestClientIPKeysMatchHTTP(t *testing.T) {
@@ -95,4 +97,71 @@ func TestKeyFromPerRPCCredentials(t *testing.T) {
 	limited := server.dial(t, append(limit.DialOptions(), credentials)...)
 	assert.Equal(t, codes.Unauthenticated, limited.call(t.Context(), get, 1).code)
 	assert.EqualValues(t, 1, server.attempts.Load(), "the client should reject the call")
+}
+
+// A handler's context holds the inbound caller's address, which must not become an outgoing call's key.
+func TestClientRejectsKeyByPeer(t *testing.T) {
+	inHandler := peer.NewContext(t.Context(), &peer.Peer{Addr: &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}})
+	server := loopbackServer(t, new(grpclimit.Interceptor))
+	for name, key := range map[string]grpclimit.KeyFunc{
+		"KeyByPeer":     grpclimit.KeyByPeer(),
+		"KeyByClientIP": must(grpclimit.KeyByClientIP(grpclimit.ClientIP{IPv6Prefix: 56})),
+		"Join":          grpclimit.Join(grpclimit.KeyByMethod(), grpclimit.KeyByPeer()),
+		"wrapped": func(ctx context.Context, method string) (string, error) {
+			return grpclimit.KeyByPeer()(context.WithoutCancel(ctx), method)
+		},
+	} {
+		limit := must(grpclimit.New(keyed(ratelimit.PerDay(10)), grpclimit.WithKey(key), grpclimit.WithFailOpen()))
+		c := server.dial(t, limit.DialOptions()...)
+		for _, ctx := range []context.Context{inHandler, t.Context()} {
+			err := c.Invoke(ctx, get, wrapperspb.Int64(1), new(wrapperspb.Int64Value))
+			assert.ErrorContains(t, err, "KeyByPeer and KeyByClientIP are for servers", name)
+			assert.Equal(t, codes.Internal, status.Code(err), name)
+			assert.Equal(t, codes.Internal, c.upload(ctx, 1).code, name)
+		}
+	}
+	assert.Zero(t, server.handled.Load())
+
+	// A client that wants a limit per inbound caller can still read the peer itself.
+	byCaller := func(ctx context.Context, _ string) (string, error) {
+		p, _ := peer.FromContext(ctx)
+		return p.Addr.String(), nil
+	}
+	c := server.dial(t, must(grpclimit.New(keyed(ratelimit.PerDay(1)), grpclimit.WithKey(byCaller), grpclimit.WithMaxWait(0))).DialOptions()...)
+	assert.Zero(t, c.call(inHandler, get, 1))
+	assert.Equal(t, exhausted, c.call(inHandler, get, 1).code)
+}
+
+// A proxy that dials "localhost" can connect from either loopback address.
+func TestTrustsBothLoopbackAddresses(t *testing.T) {
+	for trusted, want := range map[string]bool{"127.0.0.1/32": true, "127.0.0.0/8": true, "::1/128": true, "10.0.0.0/8": false, "127.0.0.2/32": false} {
+		prefix := netip.MustParsePrefix(trusted)
+		for _, proxy := range []string{"127.0.0.1:5000", "[::1]:5000"} {
+			ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: net.TCPAddrFromAddrPort(netip.MustParseAddrPort(proxy))})
+			key := must(grpclimit.KeyByPeer(prefix)(metadata.NewIncomingContext(ctx, metadata.Pairs("x-forwarded-for", "192.0.2.1")), get))
+			assert.Equal(t, want, key == "192.0.2.1", "gRPC from %s, trusting %s", proxy, trusted)
+			key = must(httplimit.KeyByIP(prefix)(&http.Request{RemoteAddr: proxy, Header: http.Header{"X-Forwarded-For": {"192.0.2.1"}}}))
+			assert.Equal(t, want, key == "192.0.2.1", "HTTP from %s, trusting %s", proxy, trusted)
+		}
+	}
+}
+
+func TestTrustingEveryAddress(t *testing.T) {
+	for _, all := range []string{"0.0.0.0/0", "::/0", "10.0.0.1/0"} {
+		trusted := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix(all)}
+		message := ": trusting " + all + " would let clients choose their key; list your proxies' subnets, such as 10.0.0.0/8, " +
+			"or pass KeyByClientIP a header that holds a single address"
+		assert.PanicsWithError(t, "grpclimit"+message, func() { grpclimit.KeyByPeer(trusted...) })
+		assert.PanicsWithError(t, "httplimit"+message, func() { httplimit.KeyByIP(trusted...) })
+		for header, isList := range map[string]bool{"": true, " ": true, "x-forwarded-for": true, " FORWARDED": true, "X-Real-IP": false} {
+			_, grpcErr := grpclimit.KeyByClientIP(grpclimit.ClientIP{Trusted: trusted, Header: header})
+			_, httpErr := httplimit.KeyByClientIP(httplimit.ClientIP{Trusted: trusted, Header: header})
+			if isList {
+				assert.EqualError(t, grpcErr, "grpclimit"+message, "header %q", header)
+				assert.EqualError(t, httpErr, "httplimit"+message, "header %q", header)
+			} else {
+				assert.NoError(t, errors.Join(grpcErr, httpErr))
+			}
+		}
+	}
 }
