@@ -11,6 +11,9 @@ import (
 	"github.com/distkit/distkit/ratelimit/llmlimit"
 )
 
+// maxAttempts is from the retry loop in llmlimit's package comment.
+const maxAttempts = 10
+
 // Result describes a finished job.
 type Result struct {
 	Lost      int // calls that never succeeded
@@ -26,7 +29,6 @@ func (p Provider) Run(ctx context.Context, calls []Call, limiters ...*llmlimit.L
 }
 
 func (a *account) run(ctx context.Context, calls []Call, workers int, observe bool, limiters []*llmlimit.Limiter) Result {
-	const maxAttempts = 10
 	var rejected atomic.Int64
 	lost, took := testkit.RunJob(len(calls), workers, func(i int) error {
 		c := calls[i]

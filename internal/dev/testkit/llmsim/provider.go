@@ -28,6 +28,7 @@ type Provider struct {
 	upFront           func(Call) int64 // charged on arrival
 	final             func(Call) int64 // replaces that charge afterward
 	separateOutput    bool
+	inProject         bool
 }
 
 // response is what a client learns from a call.
@@ -101,6 +102,13 @@ func (p Provider) WithRequests(perMinute int64) Provider {
 	return p
 }
 
+// InProject returns p with its token limit as that of an OpenAI project or Anthropic workspace. The
+// organization's limit is never reached. Multiply the token limit in Limits to configure the organization's instead.
+func (p Provider) InProject() Provider {
+	p.inProject = true
+	return p
+}
+
 type counter interface {
 	ratelimit.Charger
 	ratelimit.WindowRefunder
@@ -153,10 +161,16 @@ func (a *account) admit(ctx context.Context, c Call) response {
 		resp.header.Set(fmt.Sprintf(format, "Remaining"), fmt.Sprint(state.Remaining))
 		resp.header.Set(fmt.Sprintf(format, "Reset"), state.ResetAfter.String())
 	}
-	if a.separateOutput {
+	switch {
+	case a.inProject && a.separateOutput:
+		report("Anthropic-Ratelimit-Tokens-%s", a.tokens)
+		report("Anthropic-Ratelimit-Output-Tokens-%s", a.output)
+	case a.inProject:
+		report("X-Ratelimit-%s-Project-Tokens", a.tokens)
+	case a.separateOutput:
 		report("Anthropic-Ratelimit-Input-Tokens-%s", a.tokens)
 		report("Anthropic-Ratelimit-Output-Tokens-%s", a.output)
-	} else {
+	default:
 		report("X-Ratelimit-%s-Tokens", a.tokens)
 	}
 	return resp
