@@ -95,7 +95,7 @@ func millisAsSeconds(t time.Time) time.Time { return time.Unix(t.UnixMilli(), 0)
 func TestOneBadTimestamp(t *testing.T) {
 	eachTimeWindow(t, func(t *testing.T, create func() *timeWindow) {
 		now := stampNow()
-		for _, bad := range []time.Time{millisAsSeconds(now), now.AddDate(0, 5, 0), now.Add(26 * time.Hour)} {
+		for _, bad := range []time.Time{millisAsSeconds(now), now.AddDate(0, 5, 0), now.Add(27 * time.Hour)} {
 			w := create()
 			w.add(now, 3)
 			w.add(bad, 1)
@@ -144,6 +144,26 @@ func TestBelievedTimestamps(t *testing.T) {
 			assert.Zero(t, w.count(times[1].Add(8*time.Hour)), name)
 		}
 	})
+}
+
+// These types know only when their newest pane began, which can be weeks before their newest event.
+func TestStepsWithinWindowAreBelieved(t *testing.T) {
+	const month = 30 * 24 * time.Hour
+	filter := must(bloom.NewRotating(1000, 1e-4, bloom.WithWindow(month)))
+	counts, top := must(cms.NewWindow(0.1, 0.1, month)), must(cms.NewTopKWindow(5, month))
+	distinct := must(hll.NewWindow(14, month))
+	start := stampNow()
+	filter.AddStringAt(millisAsSeconds(start), "bad") // makes ContainsAt judge times too
+	for i := range 50 {
+		at, key := start.Add(time.Duration(i)*(month-time.Hour)), strconv.Itoa(i)
+		require.False(t, filter.ContainsStringAt(at, strconv.Itoa(i-3)), i)
+		filter.AddStringAt(at, key)
+		counts.AddStringAt(at, key)
+		top.AddStringAt(at, key)
+		distinct.AddStringAt(at, key)
+		want := uint64(min(i+1, 2))
+		require.Equal(t, []uint64{want, want, want}, []uint64{counts.TotalAt(at), top.SnapshotAt(at).Total(), distinct.EstimateAt(at)}, i)
+	}
 }
 
 // Good data looks implausible to a host whose clock is slow, which must not erase it.
