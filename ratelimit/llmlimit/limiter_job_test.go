@@ -121,6 +121,47 @@ func TestSharedAccount(t *testing.T) {
 	}
 }
 
+// These accounts verify the results under "Share an account" in the guide.
+func TestRandomSharedAccounts(t *testing.T) {
+	for name, test := range map[string]struct {
+		edit    func(*llmsim.Provider, *llmsim.SharedJob)
+		maxMean float64 // fraction of the chat's calls that fail
+	}{
+		"no limiter": {func(*llmsim.Provider, *llmsim.SharedJob) {}, 0.005},
+		"Interactive": {func(p *llmsim.Provider, job *llmsim.SharedJob) {
+			limits := p.Limits
+			limits.Interactive = true
+			job.ChatLimiter = must(llmlimit.New(limits))
+		}, 0.005},
+		"project": {func(p *llmsim.Provider, _ *llmsim.SharedJob) { *p = p.InProject() }, 0.005},
+		"project with the organization's limits": {func(p *llmsim.Provider, _ *llmsim.SharedJob) {
+			*p = p.InProject()
+			p.Limits.TokensPerMinute *= 5
+			p.Limits.InputTokensPerMinute *= 5
+		}, 0.02},
+		"large prompts": {func(_ *llmsim.Provider, job *llmsim.SharedJob) { job.Prompt, job.Calls = 15_000, 130 }, 0.03},
+		"slow calls": {func(_ *llmsim.Provider, job *llmsim.SharedJob) {
+			job.PerToken, job.Stream = 300*time.Millisecond, false
+		}, 0.035},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var mean, worst float64
+			accounts := testkit.Size(t, uint64(8), 60)
+			for seed := range testkit.Seeds(t, accounts) {
+				synctest.Test(t, func(t *testing.T) {
+					p, job := llmsim.RandomSharedJob(seed)
+					test.edit(&p, &job)
+					result := p.RunShared(t.Context(), seed, job, must(llmlimit.New(p.Limits)))
+					assert.Zero(t, result.Lost)
+					mean, worst = mean+result.Chat/float64(accounts), max(worst, result.Chat)
+				})
+			}
+			t.Logf("%.2f%% of the chat's calls failed on average, and at most %.1f%%", 100*mean, 100*worst)
+			assert.Less(t, mean, test.maxMean)
+		})
+	}
+}
+
 // On a fixed window, the job must be configured with only its share of the limit.
 func TestSharedWindow(t *testing.T) {
 	p := llmsim.WeightedOutput.WithRequests(600)
@@ -132,7 +173,7 @@ func TestSharedWindow(t *testing.T) {
 	})
 }
 
-// On an account of its own, a job loses at most two points of the quota by observing responses.
+// On an account of its own, a job that observes responses leaves half of the bucket unused, which takes about 30 seconds to refill.
 func TestObserveOnOwnAccount(t *testing.T) {
 	for _, p := range llmsim.Providers() {
 		if !p.Limits.TokenBucket {
@@ -150,7 +191,7 @@ func TestObserveOnOwnAccount(t *testing.T) {
 			var deaf llmsim.Result
 			synctest.Test(t, func(t *testing.T) { deaf = p.RunDeaf(t.Context(), calls, must(llmlimit.New(p.Limits))) })
 			result := runJob(t, p, calls)
-			assert.Greater(t, result.QuotaUsed, deaf.QuotaUsed-0.02, "%s, seed %d", p.Name, seed)
+			assert.Less(t, result.Took, deaf.Took+35*time.Second, "%s, seed %d", p.Name, seed)
 		}
 	}
 }

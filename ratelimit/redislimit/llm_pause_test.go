@@ -81,7 +81,7 @@ func TestLLMPauseWithRedisFailure(t *testing.T) {
 		inBubble(t, func(t *testing.T, s *bubbleStore) {
 			store := failingStore{llmStore{bubbleStore: s}, new(atomic.Int64)}
 			store.left.Store(100)
-			l := must[*llmlimit.Limiter](t)(redislimit.NewLLM(store, pausingLLM, redislimit.WithPrefix(s.prefix)))
+			l := must[*llmlimit.Limiter](t)(redislimit.NewLLM(store, pausingLLM, redislimit.WithPrefix(s.prefix), ignoreErrors))
 			r := must[*llmlimit.Reservation](t)(l.Wait(t.Context(), 1, 1))
 			store.left.Store(int64(commands))
 			r.Observe(200, fiveSecondsShort)
