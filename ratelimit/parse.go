@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
 const day = 24 * time.Hour
@@ -47,7 +49,7 @@ func ParseLimit(s string) (Limit, error) {
 	words := strings.Fields(strings.TrimPrefix(s, "\ufeff")) // strip a byte order mark, which some editors add
 	l, err := parseLimit(strings.ToLower(strings.Join(words, " ")))
 	if err != nil {
-		return Limit{}, fmt.Errorf("%w: %.64q: %v, as in 100/s or 1000/h;burst=50", ErrInvalidLimit, s, err)
+		return Limit{}, rule.Unparsable("%.64q: %v, as in 100/s or 1000/h;burst=50", s, err)
 	}
 	if _, err := bucketBuilder.rule(l); err != nil {
 		return Limit{}, fmt.Errorf("%w, in %.64q", err, s)

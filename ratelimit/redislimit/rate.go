@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/ratelimit"
+	"github.com/distkit/distkit/ratelimit/internal/rule"
 )
 
 // span is an exact duration of whole + part/unit microseconds, where unit comes from the associated
@@ -44,13 +45,13 @@ const clockJumpTolerance = 1_000_000
 // Paused.
 func newRate(l ratelimit.Limit) (rate, error) {
 	if l.Events > maxSpan {
-		return rate{}, fmt.Errorf("redislimit: %w: events of %v is %d, want at most 2^51", ratelimit.ErrInvalidLimit, l, l.Events)
+		return rate{}, fmt.Errorf("redislimit: %w", rule.Invalid("events of %v is %d, want at most 2^51", l, l.Events))
 	}
 	token, unit := int64(l.Period), 1000*l.Events
 	d := gcd(token, unit)
 	r := rate{limit: l, token: token / d, unit: unit / d}
 	if r.unit > maxSpan {
-		return rate{}, fmt.Errorf("redislimit: %w: a token of %v takes %d/%d µs, want a denominator of at most 2^51", ratelimit.ErrInvalidLimit, l, r.token, r.unit)
+		return rate{}, fmt.Errorf("redislimit: %w", rule.Invalid("a token of %v takes %d/%d µs, want a denominator of at most 2^51", l, r.token, r.unit))
 	}
 	hi, lo := bits.Mul64(uint64(l.Burst), uint64(r.token))
 	fills := uint64(math.MaxUint64)
@@ -58,7 +59,7 @@ func newRate(l ratelimit.Limit) (rate, error) {
 		fills, _ = bits.Div64(hi, lo, uint64(r.unit))
 	}
 	if fills > uint64(maxSpan) {
-		return rate{}, fmt.Errorf("redislimit: %w: burst of %v is %d, want a burst that refills within 71 years", ratelimit.ErrInvalidLimit, l, l.Burst)
+		return rate{}, fmt.Errorf("redislimit: %w", rule.Invalid("burst of %v is %d, want a burst that refills within 71 years", l, l.Burst))
 	}
 	r.fill = r.cost(l.Burst)
 	return r, nil
