@@ -21,7 +21,7 @@ func TestEntriesAreSeparate(t *testing.T) {
 			group.Go(func() {
 				want := *limiter*10 + len(key)
 				for range 3 {
-					got, err := Slots(r, limiter, key, func(context.Context, string) (int, error) {
+					got, err := Lookup(r, limiter, key, "slot count", func(context.Context, string) (int, error) {
 						lookups.Add(1)
 						return want, nil
 					})
