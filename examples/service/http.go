@@ -56,7 +56,10 @@ func (s *service) httpServer() (*http.Server, error) {
 }
 
 // writeLimiterError writes the response when the customer limiter could not make a decision.
-func writeLimiterError(w http.ResponseWriter, _ *http.Request, status int, _ error) {
+func writeLimiterError(w http.ResponseWriter, r *http.Request, status int, err error) {
+	if status == http.StatusServiceUnavailable && r.Context().Err() == nil { // this handler replaces httplimit's log
+		slog.Error("rate limiter failed", "error", err)
+	}
 	if status == http.StatusUnauthorized {
 		w.Header().Set("WWW-Authenticate", `API-Key realm="prices"`)
 	}

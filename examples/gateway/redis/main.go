@@ -18,12 +18,10 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/distkit/distkit/examples/gateway/internal/gateway"
 	"github.com/distkit/distkit/examples/internal/cli"
@@ -51,7 +49,7 @@ type connector []redislimit.Option
 
 // connect returns a Store backed by Redis. Keys are prefixed with the rule name, so gateways with
 // the same rules share their counts.
-func (c connector) connect(address string, share float64, logger *log.Logger) (gateway.Store, io.Closer, error) {
+func (c connector) connect(address string, share float64) (gateway.Store, io.Closer, error) {
 	o, err := parseAddress(address)
 	if err != nil {
 		return nil, nil, err
@@ -60,7 +58,7 @@ func (c connector) connect(address string, share float64, logger *log.Logger) (g
 	store := func(rule string, limits []ratelimit.Limit) (ratelimit.Decider, error) {
 		opts := append([]redislimit.Option{redislimit.WithPrefix("gateway:" + rule + ":")}, c...)
 		if share > 0 {
-			opts = append(opts, redislimit.WithFallback(share), redislimit.WithErrorHandler(logErrors(rule, logger)))
+			opts = append(opts, redislimit.WithFallback(share))
 		}
 		return redislimit.NewMulti(client, limits, opts...)
 	}
@@ -87,17 +85,4 @@ func parseAddress(address string) (*redis.UniversalOptions, error) {
 	o.MaxRetries = -1
 	o.DialerRetries = 1
 	return o, nil
-}
-
-// logErrors returns an error handler that logs at most one Redis error every 10 seconds.
-func logErrors(rule string, logger *log.Logger) func(error) {
-	logLimit, err := ratelimit.New(ratelimit.Every(10 * time.Second))
-	if err != nil {
-		panic(err) // unreachable: the limit is valid
-	}
-	return func(err error) {
-		if logLimit.Allow() {
-			logger.Printf("rule %q is using the local fallback: %v", rule, err)
-		}
-	}
 }

@@ -167,7 +167,7 @@ func TestRun(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	r, w := io.Pipe()
 	closed := atomic.Bool{}
-	p := Program{Redis: func(address string, share float64, _ *log.Logger) (Store, io.Closer, error) {
+	p := Program{Redis: func(address string, share float64) (Store, io.Closer, error) {
 		assert.Equal(t, "redis:6379", address)
 		assert.Equal(t, 0.5, share)
 		return Local, closer(func() { closed.Store(true) }), nil
