@@ -33,7 +33,7 @@ func FromParquet(bitset []byte) (*Filter, error) {
 	if n == 0 || n%blockBytes != 0 || n/blockBytes > maxBlocks {
 		return nil, codec.Corrupt(codec.BloomFilter, "Parquet bitset of %d bytes, want a multiple of %d", n, blockBytes)
 	}
-	return &Filter{filter: filter{blocks: blocks{words: codec.Words(bitset), raw: true}}}, nil
+	return &Filter{words: codec.Words(bitset), raw: true}, nil
 }
 
 // AppendParquet appends the filter's bitset to b. These Bits()/8 bytes follow the filter header in

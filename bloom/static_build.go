@@ -3,6 +3,7 @@ package bloom
 import (
 	"encoding/binary"
 	"math/bits"
+	"slices"
 )
 
 // peeler holds the temporary state for building a Static's table.
@@ -132,8 +133,8 @@ func hasOneEdge(degree uint8) int { return int((uint32(degree>>2^1) - 1) >> 31) 
 // key's other two slots already have their final values when the key sets the slot it owns.
 func (p *peeler) assign() []byte {
 	table := make([]byte, p.tableBytes())
-	for n := len(p.order) - 1; n >= 0; n-- {
-		h := p.order[n]
+	for n, h := range slices.Backward(p.order) {
+
 		i0, i1, i2 := p.slots(h)
 		own := [4]uint64{i0, i1, i2}[p.ownPos[n]&3]
 		if p.width == 8 { // byte-sized slots need no shifts

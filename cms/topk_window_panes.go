@@ -37,7 +37,7 @@ func (w *TopKWindow) advanceTo(number int64) {
 // slots, because the size of an encoding limits a forged width but not a forged k.
 func (w *TopKWindow) newPane() *TopK {
 	s := newSlotsWithCapacity[uint64](int(min(uint64(w.k), w.width)), w.k)
-	return &TopK{topK: topK{countSlots: s, tail: newTail(w.width), keyed: keyed{w.hasher}}}
+	return &TopK{countSlots: s, tail: newTail(w.width), keyed: keyed{w.hasher}}
 }
 
 func isEmptyPane(pane *TopK) bool { return pane == nil || pane.total == 0 }

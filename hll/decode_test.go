@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -133,9 +134,9 @@ func TestDecodeCollidingTokens(t *testing.T) {
 		require.NoError(t, s.UnmarshalBinary(encoded))
 		require.Equal(t, list, s.Tokens())
 		added := must(hll.New(14))
-		for i := len(list) - 1; i >= 0; i-- {
+		for _, l := range slices.Backward(list) {
 			one := must(hll.New(14))
-			require.NoError(t, one.UnmarshalBinary(tokenEncoding(list[i])))
+			require.NoError(t, one.UnmarshalBinary(tokenEncoding(l)))
 			require.NoError(t, added.Merge(one))
 		}
 		require.True(t, s.Equal(added))

@@ -9,7 +9,7 @@ func (s *Sketch) Tokens() []uint32 { return s.tokens.sorted() }
 
 // FromRegisters returns a dense sketch with the given registers.
 func FromRegisters(regs []uint8, p uint8) *Sketch {
-	s := &Sketch{sketch: sketch{p: p, regs: regs}}
+	s := &Sketch{p: p, regs: regs}
 	s.stats = computeStats(regs, s.q())
 	return s
 }
@@ -54,7 +54,7 @@ func RawEstimate(p uint8, counts []uint32) float64 {
 
 // ExaFromRegisters returns a dense ExaLogLog with the given registers.
 func ExaFromRegisters(regs []uint32, p uint8) *ExaLogLog {
-	return &ExaLogLog{exaLogLog: exaLogLog{p: p, regs: regs, sums: newExaSums(regs, p)}}
+	return &ExaLogLog{p: p, regs: regs, sums: newExaSums(regs, p)}
 }
 
 func (e *ExaLogLog) Registers() []uint32 { return e.regs }

@@ -124,7 +124,7 @@ func (w *Window) check() error {
 	if len(w.panes) == 0 {
 		return nil
 	}
-	union := &Sketch{sketch: sketch{p: w.p, keyed: w.keyed}}
+	union := &Sketch{p: w.p, keyed: w.keyed}
 	for _, pane := range w.panes {
 		if pane != nil {
 			union.mergeFrom(pane)

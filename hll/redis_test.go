@@ -10,6 +10,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -88,8 +89,8 @@ func slowMurmur(key []byte, seed uint64) uint64 {
 		h *= m
 	}
 	tail := key[len(key)/8*8:]
-	for i := len(tail) - 1; i >= 0; i-- {
-		h ^= uint64(tail[i]) << (8 * i)
+	for i, t := range slices.Backward(tail) {
+		h ^= uint64(t) << (8 * i)
 	}
 	if len(tail) > 0 {
 		h *= m

@@ -58,14 +58,12 @@ func newSim(seed uint64, p injectedBug) *sim {
 
 func (s *sim) platform() Platform {
 	return Platform{
-		Platform: node.Platform{
-			Open:  s.open,
-			Actor: s.actor,
-			Rand:  func(name string) *rand.Rand { return rand.New(rand.NewPCG(s.seed, s.draw("rand "+name))) },
-			Now:   func(name string) time.Time { return time.Now().Add(s.fault(name).clock) },
-			Wait: func(ctx context.Context, name string, d time.Duration) bool {
-				return pause(ctx, d) == nil && s.awaitRunnable(ctx, name) == nil
-			},
+		Open:  s.open,
+		Actor: s.actor,
+		Rand:  func(name string) *rand.Rand { return rand.New(rand.NewPCG(s.seed, s.draw("rand "+name))) },
+		Now:   func(name string) time.Time { return time.Now().Add(s.fault(name).clock) },
+		Wait: func(ctx context.Context, name string, d time.Duration) bool {
+			return pause(ctx, d) == nil && s.awaitRunnable(ctx, name) == nil
 		},
 		Transport: s,
 		Remove: func(dir string) error {

@@ -147,7 +147,7 @@ func findDisjoint(s *System) (read, write []string, err error) {
 // minimalSubset returns a minimal quorum of e within set, trying to remove the last nodes first.
 func minimalSubset(e Expr, set []string) []string {
 	set = slices.Clone(set)
-	for i := len(set) - 1; i >= 0; i-- {
+	for i := range slices.Backward(set) {
 		if less := slices.Delete(slices.Clone(set), i, i+1); e.Satisfied(less...) {
 			set = less
 		}

@@ -86,9 +86,9 @@ func TestGoVector(t *testing.T) {
 	require.NoError(t, all[0].Check())
 	require.NoError(t, all[1].Check())
 	require.Equal(t, []shiviz.Entry{
-		{Event: shiviz.Event{Host: "a", Text: "Initialization Complete", Clock: makeClock(t, vclock.Dot{ID: "a", N: 1})}, Line: 3},
+		{Host: "a", Text: "Initialization Complete", Clock: makeClock(t, vclock.Dot{ID: "a", N: 1}), Line: 3},
 		{
-			Event: shiviz.Event{Host: "a", Text: "INFO-ping", Clock: makeClock(t, vclock.Dot{ID: "a", N: 2})}, Line: 5,
+			Host: "a", Text: "INFO-ping", Clock: makeClock(t, vclock.Dot{ID: "a", N: 2}), Line: 5,
 			Fields: map[string]string{"timestamp": "1767607200000000000"},
 		},
 	}, all[0].Entries)

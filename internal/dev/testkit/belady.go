@@ -1,6 +1,9 @@
 package testkit
 
-import "math/bits"
+import (
+	"math/bits"
+	"slices"
+)
 
 // Belady returns the hit count of an optimal cache, which is an upper bound for any eviction
 // policy. The optimal cache evicts the key whose next request is furthest in the future, even if
@@ -67,8 +70,8 @@ func (t timeSet) remove(i int) {
 
 // latest returns the largest index. The set must not be empty.
 func (t timeSet) latest() (i int) {
-	for level := len(t) - 1; level >= 0; level-- {
-		i = 64*i + bits.Len64(t[level][i]) - 1
+	for _, level := range slices.Backward(t) {
+		i = 64*i + bits.Len64(level[i]) - 1
 	}
 	return i
 }

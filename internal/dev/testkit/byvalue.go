@@ -78,8 +78,8 @@ func isLock(typ reflect.Type) bool {
 	if _, onValue := typ.MethodByName("Lock"); onPointer && !onValue && lock.Type.NumIn() == 1 {
 		return true
 	}
-	for i := range typ.NumField() {
-		if isLock(typ.Field(i).Type) {
+	for field := range typ.Fields() {
+		if isLock(field.Type) {
 			return true
 		}
 	}

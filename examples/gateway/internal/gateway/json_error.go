@@ -14,12 +14,10 @@ const jsonSpace = " \t\r\n"
 
 // locateDecodeError adds the line number to an error from decoding text, if its position is known.
 func locateDecodeError(text []byte, err error) error {
-	var syntax *json.SyntaxError
-	if errors.As(err, &syntax) {
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return atLine(text, int(syntax.Offset)-1, err)
 	}
-	var mismatch *json.UnmarshalTypeError
-	if errors.As(err, &mismatch) {
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return atLine(text, int(mismatch.Offset)-1, err)
 	}
 	if errors.Is(err, io.ErrUnexpectedEOF) {

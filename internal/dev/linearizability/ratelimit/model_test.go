@@ -166,7 +166,7 @@ func (s *bucketState) cancel(at, act, n int64) {
 	default:
 		gaps = append([]gap{g}, gaps...)
 		slices.SortStableFunc(gaps, func(a, b gap) int { return cmp.Compare(a.start, b.start) })
-		for i := len(gaps) - 1; i >= 0; i-- {
+		for i, gap0 := range slices.Backward(gaps) {
 			var given, units int64
 			for _, g := range gaps[:i] {
 				given += g.refunded
@@ -177,10 +177,10 @@ func (s *bucketState) cancel(at, act, n int64) {
 			// Gaps can overlap when timestamps are out of order. A gap that cannot be refunded
 			// still blocks all earlier ones, unless there was a partial refund.
 			anyRefunded := slices.ContainsFunc(gaps, func(g gap) bool { return g.refunded > 0 })
-			if s.full-units > gaps[i].start && !anyRefunded {
+			if s.full-units > gap0.start && !anyRefunded {
 				break
 			}
-			if s.full+given-units <= gaps[i].start {
+			if s.full+given-units <= gap0.start {
 				s.full = s.full - units
 				gaps = gaps[:i]
 			}
