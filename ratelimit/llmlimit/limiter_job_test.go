@@ -124,25 +124,26 @@ func TestSharedAccount(t *testing.T) {
 // These accounts verify the results under "Share an account" in the guide.
 func TestRandomSharedAccounts(t *testing.T) {
 	for name, test := range map[string]struct {
-		edit    func(*llmsim.Provider, *llmsim.SharedJob)
-		maxMean float64 // fraction of the chat's calls that fail
+		edit        func(*llmsim.Provider, *llmsim.SharedJob)
+		want, delta float64 // the mean fraction of the chat's calls that fail
 	}{
-		"no limiter": {func(*llmsim.Provider, *llmsim.SharedJob) {}, 0.005},
+		"without Observe": {func(_ *llmsim.Provider, job *llmsim.SharedJob) { job.Deaf = true }, 0.27, 0.1},
+		"no limiter":      {func(*llmsim.Provider, *llmsim.SharedJob) {}, 0, 0.005},
 		"Interactive": {func(p *llmsim.Provider, job *llmsim.SharedJob) {
 			limits := p.Limits
 			limits.Interactive = true
 			job.ChatLimiter = must(llmlimit.New(limits))
-		}, 0.005},
-		"project": {func(p *llmsim.Provider, _ *llmsim.SharedJob) { *p = p.InProject() }, 0.005},
+		}, 0, 0.005},
+		"project": {func(p *llmsim.Provider, _ *llmsim.SharedJob) { *p = p.InProject() }, 0, 0.005},
 		"project with the organization's limits": {func(p *llmsim.Provider, _ *llmsim.SharedJob) {
 			*p = p.InProject()
 			p.Limits.TokensPerMinute *= 5
 			p.Limits.InputTokensPerMinute *= 5
-		}, 0.02},
-		"large prompts": {func(_ *llmsim.Provider, job *llmsim.SharedJob) { job.Prompt, job.Calls = 15_000, 130 }, 0.03},
+		}, 0, 0.02},
+		"large prompts": {func(_ *llmsim.Provider, job *llmsim.SharedJob) { job.Prompt, job.Calls = 15_000, 130 }, 0.01, 0.02},
 		"slow calls": {func(_ *llmsim.Provider, job *llmsim.SharedJob) {
 			job.PerToken, job.Stream = 300*time.Millisecond, false
-		}, 0.035},
+		}, 0.01, 0.025},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var mean, worst float64
@@ -157,7 +158,7 @@ func TestRandomSharedAccounts(t *testing.T) {
 				})
 			}
 			t.Logf("%.2f%% of the chat's calls failed on average, and at most %.1f%%", 100*mean, 100*worst)
-			assert.Less(t, mean, test.maxMean)
+			assert.InDelta(t, test.want, mean, test.delta)
 		})
 	}
 }
