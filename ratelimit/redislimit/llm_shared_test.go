@@ -45,8 +45,11 @@ func TestLLMInteractiveCounts(t *testing.T) {
 
 // Three batch processes leave room for an Interactive chat under their prefix, and nothing is logged.
 func TestLLMChatBesideJob(t *testing.T) {
+	// With a limit below the provider's, the workers never pause, and keep their own bucket empty.
+	lenient := llmsim.LargerOfInputAndMax
+	lenient.Limits.TokensPerMinute /= 2
 	for name, p := range map[string]llmsim.Provider{
-		"organization": llmsim.SeparateOutput,
+		"organization": lenient,
 		"project":      llmsim.LargerOfInputAndMax.InProject(),
 		"workspace":    llmsim.SeparateOutput.InProject(),
 	} {
