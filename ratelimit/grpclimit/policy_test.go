@@ -51,7 +51,7 @@ func TestFailOpenOnlyOnOutage(t *testing.T) {
 // A result that comes with an error other than ErrDegraded is not a decision.
 func TestAllowedResultWithError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		limit := must(grpclimit.New(stubDecider{Result: ratelimit.Result{Allowed: true}, err: errors.New("down")}, byPeer))
+		limit := must(grpclimit.New(stubDecider{Allowed: true, err: errors.New("down")}, byPeer))
 		assert.Equal(t, codes.Unavailable, inMemoryServer(t, limit).dial(t).call(t.Context(), get, 1).code)
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"runtime"
 	"slices"
 	"strconv"
 	"sync"
@@ -154,12 +153,6 @@ func startUploadServer(t *testing.T, server *http.Server, useHTTP2 bool) uploade
 		server.Close()
 		transport.CloseIdleConnections()
 		time.Sleep(uploadTimeout) // lets handlers and closing connections finish
-		if useHTTP2 {
-			// Go 1.25.0's HTTP/2 servers share a sync.Pool of channels, which panic in the next bubble.
-			// A pool's items survive one garbage collection.
-			runtime.GC()
-			runtime.GC()
-		}
 	})
 	u := uploader{&http.Client{Transport: transport, Timeout: uploadTimeout}, "http://" + listener.Addr().String()}
 	require.Equal(t, http.StatusOK, u.post("/unlimited", 1))

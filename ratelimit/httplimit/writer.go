@@ -58,7 +58,7 @@ type statusWriter struct {
 
 // withStatus calls respond, and sends status unless respond chooses another.
 func withStatus(w http.ResponseWriter, status int, respond func(http.ResponseWriter)) {
-	s := &statusWriter{wrappedWriter: wrappedWriter{ResponseWriter: w}, status: status}
+	s := &statusWriter{ResponseWriter: w, status: status}
 	respond(s)
 	s.writeDefault()
 }

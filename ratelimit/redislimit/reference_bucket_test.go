@@ -105,7 +105,7 @@ func (a *refAccount) parse(value string, limits []refLimit) {
 	for words := range slices.Chunk(strings.Fields(history), 4) {
 		text, replaced := strings.CutPrefix(strings.Join(words, " "), "r")
 		n := refNumbers(text)
-		d := &refDebt{refLimit: refLimit{n[1], n[2], n[3]}.nonzero(), span: span{whole: n[0] - asOf}, role: refParked}
+		d := &refDebt{refLimit: refLimit{n[1], n[2], n[3]}.nonzero(), whole: n[0] - asOf, role: refParked}
 		if replaced {
 			d.role = refReplaced
 		}

@@ -116,7 +116,7 @@ func (s Set) Apply(states []int64, req Request, d *Decision) {
 		return
 	}
 
-	*d = Decision{Result: Result{Allowed: true}, Time: req.Now}
+	*d = Decision{Allowed: true, Time: req.Now}
 	switch {
 	case req.Op == OpReserve:
 		d.Granted = req.N
