@@ -134,7 +134,6 @@ func hasOneEdge(degree uint8) int { return int((uint32(degree>>2^1) - 1) >> 31) 
 func (p *peeler) assign() []byte {
 	table := make([]byte, p.tableBytes())
 	for n, h := range slices.Backward(p.order) {
-
 		i0, i1, i2 := p.slots(h)
 		own := [4]uint64{i0, i1, i2}[p.ownPos[n]&3]
 		if p.width == 8 { // byte-sized slots need no shifts
