@@ -3,7 +3,7 @@
 // might otherwise compile and misbehave.
 package release
 
-// UpgradeAllDistkitModulesTogether31 ends in the number that this release will have in .ci/releases, so
+// UpgradeAllDistkitModulesTogether32 ends in the number that this release will have in .ci/releases, so
 // it is renamed after each release. The compiler then reports the old name as undefined, which tells
 // users what to do.
-const UpgradeAllDistkitModulesTogether31 = true
+const UpgradeAllDistkitModulesTogether32 = true
