@@ -1,9 +1,11 @@
 package vclock
 
 import (
+	"bytes"
+	"encoding/json/jsontext"
 	"fmt"
+	"io"
 	"strconv"
-	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -46,39 +48,60 @@ func (c Clock) appendObject(b []byte, sep string) []byte {
 // It returns [ErrCorrupt] if an ID is repeated, longer than 1024 bytes or not valid Unicode, or if
 // the clock exceeds 64 KiB. On error, c is unchanged.
 func (c *Clock) UnmarshalJSON(data []byte) error {
-	r := jsonReader{data: data}
-	r.skipSpace()
-	switch rest := data[r.i:]; {
-	case string(rest) == "null":
-		return nil
-	case len(rest) > 0 && rest[0] == '"':
-		return c.unmarshalToken(&r)
-	}
-	dots, err := r.object()
+	// Unlike encoding/json, jsontext rejects duplicate names and invalid Unicode.
+	dec := jsontext.NewDecoder(bytes.NewBuffer(data))
+	decoded, err := c.readJSON(dec)
 	if err != nil {
 		return err
 	}
-	made, err := Make(dots...)
-	if err != nil {
-		return corrupt("%w", err)
+	if _, err := dec.ReadToken(); err != io.EOF {
+		return corrupt("JSON clock is followed by other data")
 	}
-	*c = made
+	*c = decoded
 	return nil
 }
 
-// unmarshalToken decodes a JSON string containing a MarshalText token. This supports clocks as map
-// keys, which encoding/json writes with MarshalText but reads with UnmarshalJSON.
-func (c *Clock) unmarshalToken(r *jsonReader) error {
-	text, err := r.str()
-	if err != nil {
-		return err
+// readJSON reads one clock from dec. For JSON null, it returns c.
+func (c Clock) readJSON(dec *jsontext.Decoder) (Clock, error) {
+	first, err := dec.ReadToken()
+	switch {
+	case err != nil:
+		return c, invalidJSON(err)
+	case first.Kind() == jsontext.KindNull:
+		return c, nil
+	case first.Kind() == jsontext.KindString: // encoding/json writes a map key with MarshalText
+		err := c.UnmarshalText([]byte(first.String()))
+		return c, err
+	case first.Kind() != jsontext.KindBeginObject:
+		return c, corrupt("JSON clock is not an object")
 	}
-	r.skipSpace()
-	if r.i != len(r.data) {
-		return corrupt("JSON clock is followed by other data at byte %d", r.i)
+	var dots []Dot
+	for {
+		name, err := dec.ReadToken()
+		if err != nil {
+			return c, invalidJSON(err)
+		}
+		if name.Kind() == jsontext.KindEndObject {
+			break
+		}
+		dot := Dot{ID: name.String()}
+		counter, err := dec.ReadValue()
+		if err != nil {
+			return c, invalidJSON(err)
+		}
+		if dot.N, err = strconv.ParseUint(string(counter), 10, 64); err != nil || dot.N > maxCounter {
+			return c, corrupt("counter of %s is not an integer from 0 to 2^62", quoteID(dot.ID))
+		}
+		dots = append(dots, dot)
 	}
-	return c.UnmarshalText([]byte(text))
+	if c, err = Make(dots...); err != nil {
+		return c, corrupt("%w", err)
+	}
+	return c, nil
 }
+
+// invalidJSON truncates a syntax error, which can quote a whole name.
+func invalidJSON(err error) error { return corrupt("JSON clock: %.150v", err) }
 
 // appendQuoted appends id as a JSON string. Invalid UTF-8 bytes are written as \x escapes, which
 // are readable but not valid JSON.
@@ -100,157 +123,4 @@ func appendQuoted(b []byte, id string) []byte {
 		i += size
 	}
 	return append(b, '"')
-}
-
-// jsonReader parses a JSON object of counters. It replaces encoding/json, which accepts duplicate
-// keys and silently replaces invalid Unicode.
-type jsonReader struct {
-	data []byte
-	i    int
-}
-
-func (r *jsonReader) skipSpace() {
-	for r.i < len(r.data) {
-		switch r.data[r.i] {
-		case ' ', '\t', '\n', '\r':
-			r.i++
-		default:
-			return
-		}
-	}
-}
-
-// consume skips white space, then consumes the next byte if it is b. It reports whether it did.
-func (r *jsonReader) consume(b byte) bool {
-	r.skipSpace()
-	if r.i < len(r.data) && r.data[r.i] == b {
-		r.i++
-		return true
-	}
-	return false
-}
-
-func (r *jsonReader) object() ([]Dot, error) {
-	var dots []Dot
-	seen := make(map[string]bool) // detects duplicates even among zero counters, which Make ignores
-	if !r.consume('{') {
-		return nil, corrupt("JSON clock is not an object")
-	}
-	for !r.consume('}') {
-		if len(dots) > 0 && !r.consume(',') {
-			return nil, corrupt("JSON clock is missing ',' or '}' at byte %d", r.i)
-		}
-		id, err := r.str()
-		if err != nil {
-			return nil, err
-		}
-		if seen[id] {
-			return nil, corrupt("id %s appears more than once", quoteID(id))
-		}
-		seen[id] = true
-		if !r.consume(':') {
-			return nil, corrupt("JSON clock is missing ':' at byte %d", r.i)
-		}
-		n, err := r.counter(id)
-		if err != nil {
-			return nil, err
-		}
-		dots = append(dots, Dot{id, n})
-	}
-	r.skipSpace()
-	if r.i != len(r.data) {
-		return nil, corrupt("JSON clock is followed by other data at byte %d", r.i)
-	}
-	return dots, nil
-}
-
-func (r *jsonReader) counter(id string) (uint64, error) {
-	r.skipSpace()
-	start := r.i
-	for r.i < len(r.data) && r.data[r.i] >= '0' && r.data[r.i] <= '9' {
-		r.i++
-	}
-	digits := r.data[start:r.i]
-	n, err := strconv.ParseUint(string(digits), 10, 64)
-	if err != nil || n > maxCounter || len(digits) > 1 && digits[0] == '0' {
-		return 0, corrupt("counter of %s is not an integer from 0 to 2^62", quoteID(id))
-	}
-	return n, nil
-}
-
-// str parses a JSON string. It rejects invalid UTF-8 and unpaired surrogates.
-func (r *jsonReader) str() (string, error) {
-	if !r.consume('"') {
-		return "", corrupt("JSON clock has no string at byte %d", r.i)
-	}
-	var id []byte
-	for start := r.i; r.i < len(r.data); {
-		switch b := r.data[r.i]; {
-		case b == '"':
-			r.i++
-			if !utf8.Valid(id) {
-				return "", corrupt("id at byte %d is not UTF-8", start)
-			}
-			return string(id), nil
-		case b < ' ':
-			return "", corrupt("id at byte %d contains a control character", start)
-		case b == '\\':
-			c, ok := r.escape()
-			if !ok {
-				return "", corrupt("id at byte %d contains an invalid escape", start)
-			}
-			id = utf8.AppendRune(id, c)
-		default:
-			id = append(id, b)
-			r.i++
-		}
-	}
-	return "", corrupt("JSON clock has an unterminated string")
-}
-
-// escape parses one escape sequence, or two if they form a surrogate pair.
-func (r *jsonReader) escape() (rune, bool) {
-	if r.i+1 >= len(r.data) {
-		return 0, false
-	}
-	b := r.data[r.i+1]
-	r.i += 2
-	switch b {
-	case '"', '\\', '/':
-		return rune(b), true
-	case 'b':
-		return '\b', true
-	case 'f':
-		return '\f', true
-	case 'n':
-		return '\n', true
-	case 'r':
-		return '\r', true
-	case 't':
-		return '\t', true
-	case 'u':
-	default:
-		return 0, false
-	}
-	c, ok := r.hex()
-	if !ok || !utf16.IsSurrogate(c) {
-		return c, ok
-	}
-	if r.i+1 >= len(r.data) || r.data[r.i] != '\\' || r.data[r.i+1] != 'u' {
-		return 0, false
-	}
-	r.i += 2
-	low, ok := r.hex()
-	c = utf16.DecodeRune(c, low)
-	return c, ok && c != utf8.RuneError
-}
-
-// hex reads four hexadecimal digits.
-func (r *jsonReader) hex() (rune, bool) {
-	if len(r.data)-r.i < 4 {
-		return 0, false
-	}
-	v, err := strconv.ParseUint(string(r.data[r.i:r.i+4]), 16, 16)
-	r.i += 4
-	return rune(v), err == nil
 }

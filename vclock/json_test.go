@@ -27,7 +27,7 @@ func TestJSONForms(t *testing.T) {
 		require.Equal(t, c.want.clock(t), got, c.in)
 	}
 	c := reference{"a": 1}.clock(t)
-	require.NoError(t, c.UnmarshalJSON([]byte(" null")))
+	require.NoError(t, c.UnmarshalJSON([]byte(" null\n")))
 	require.Equal(t, reference{"a": 1}.clock(t), c)
 
 	type record struct {
