@@ -133,3 +133,12 @@ var ctx = context.Background()
 
 // testPrefix is for tests that have a store to themselves.
 var testPrefix = WithPrefix("ratelimit:")
+
+// rulesOfPlan returns the rules of a valid plan.
+func rulesOfPlan(p *Plan) *rules {
+	r, err := planRules(p)
+	if err != nil {
+		panic(err)
+	}
+	return r
+}
