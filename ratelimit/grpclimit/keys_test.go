@@ -2,6 +2,7 @@ package grpclimit_test
 
 import (
 	"context"
+	"encoding/json/v2"
 	"errors"
 	"net"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"github.com/distkit/distkit/ratelimit/grpclimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -164,4 +166,10 @@ func TestTrustingEveryAddress(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestClientIPIgnoresCaseInJSON(t *testing.T) {
+	var c grpclimit.ClientIP
+	require.NoError(t, json.Unmarshal([]byte(`{"trusted":["10.0.0.0/8"],"header":"x-real-ip","ipv6Prefix":56}`), &c))
+	assert.Equal(t, grpclimit.ClientIP{Trusted: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, Header: "x-real-ip", IPv6Prefix: 56}, c)
 }
