@@ -15,8 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
@@ -188,7 +188,7 @@ func (db *database) beforeRead(statement string) {
 func testKeys(n int) []Key {
 	keys := make([]Key, n)
 	for i := range keys {
-		keys[i] = Key{fmt.Sprint("tenant/", i%3), uuid.NewSHA1(uuid.Nil, fmt.Append(nil, i/3))}
+		keys[i] = Key{fmt.Sprint("tenant/", i%3), uuid.MustParse(fmt.Sprintf("7d444840-9dc0-11d1-b245-%012x", i/3))}
 	}
 	return keys
 }
