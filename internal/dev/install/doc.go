@@ -1,8 +1,7 @@
 // Package install tests that the published modules can be installed from a clone of this
-// repository, both into an empty module with an empty module cache and into a program whose older
-// dependencies must not be upgraded. It also enforces per-package binary size budgets, limits the
-// number of functions that Go compiles for a package with caches, and checks the workaround for a
-// compiler bug.
+// repository, both into an empty module with an empty module cache and into a program that uses an
+// earlier release. It also enforces per-package binary size budgets, and limits the number of
+// functions that Go compiles for a package with caches.
 //
 // The tests compile the library and a Redis client, which can take minutes, so they are opt-in:
 //
