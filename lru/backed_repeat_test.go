@@ -34,8 +34,7 @@ func invalidationTimes(t *testing.T, c *lru.Backed[int, int]) (times []time.Dura
 	for elapsed := step; elapsed < 15*time.Second; elapsed += step {
 		_, err := c.Get(bg, 1)
 		assert.NoError(t, err)
-		time.Sleep(step)
-		synctest.Wait()
+		synctest.Sleep(step)
 		if _, ok := c.Peek(1); !ok {
 			times = append(times, elapsed)
 		}
@@ -86,8 +85,7 @@ func TestRepetitionsAfterLateSaveFailure(t *testing.T) {
 		})
 		c := newBacked(t, 10, s, lru.Backing[int]{SaveTimeout: time.Second})
 		assert.ErrorIs(t, c.Set(bg, 1, 11), lru.ErrTimeout)
-		time.Sleep(59 * time.Second)
-		synctest.Wait()
+		synctest.Sleep(59 * time.Second)
 		assert.Equal(t, threeRepetitions, invalidationTimes(t, c))
 	})
 }

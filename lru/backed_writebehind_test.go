@@ -42,8 +42,7 @@ func TestWriteBehindCoalesces(t *testing.T) {
 		assertGet(t, c, 9, -1)
 		assert.Empty(t, s.calls(), "want no saves or loads before the interval ends")
 		assert.EqualValues(t, 2, c.Stats().Dirty)
-		time.Sleep(100 * time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(100 * time.Millisecond)
 		assert.ElementsMatch(t, []string{"save [1]", "delete [9]"}, s.calls())
 		v, _ := s.get(1)
 		assert.Equal(t, 9, v)
@@ -65,8 +64,7 @@ func TestCrashLosesOneInterval(t *testing.T) {
 		for i := range 200 {
 			require.NoError(t, c.Set(bg, i, i))
 			written[i] = time.Now()
-			time.Sleep(7 * time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(7 * time.Millisecond)
 			for key, at := range written {
 				if _, ok := s.get(key); !ok && time.Since(at) >= 50*time.Millisecond {
 					t.Fatalf("key %d is %v old and not saved", key, time.Since(at))
@@ -151,8 +149,7 @@ func TestDirtyLimit(t *testing.T) {
 			return len(order)
 		}
 		assert.Zero(t, served())
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		assert.GreaterOrEqual(t, served(), 3, "saving should start at half of DirtyLimit")
 		done.Wait()
 		assert.ElementsMatch(t, []int{10, 11, 12, 13, 14, 15}, order)
@@ -186,8 +183,7 @@ func TestWriteBehindRetries(t *testing.T) {
 		var attempts []time.Duration
 		start := time.Now()
 		for range 200 {
-			time.Sleep(50 * time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(50 * time.Millisecond)
 			for range s.calls() {
 				attempts = append(attempts, time.Since(start))
 			}
@@ -226,8 +222,7 @@ func TestWriteBehindIsolatesFailingKey(t *testing.T) {
 		for i := range 400 {
 			require.NoError(t, c.Set(bg, i, i))
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		for i := range 400 {
 			_, ok := s.get(i)
 			assert.Equal(t, i != 77, ok, "key %d", i)
@@ -274,8 +269,7 @@ func TestWriteBehindHungSave(t *testing.T) {
 			require.NoError(t, c.Set(bg, i, i))
 		}
 		require.NoError(t, c.Set(bg, 1, 11))
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		for i := 2; i < 50; i++ {
 			_, ok := s.get(i)
 			assert.True(t, ok)
@@ -373,8 +367,7 @@ func TestWriteBehindSavePanicAndGoexit(t *testing.T) {
 		}
 		c := newBacked(t, 100, s, lru.Backing[int]{Writes: lru.WriteBehind, OnError: func(key int, err error) { errs = append(errs, err.Error()) }})
 		require.NoError(t, c.Set(bg, 1, 1))
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		require.Len(t, errs, 2)
 		assert.Contains(t, errs[0], "lru: save panicked or exited: oh\n\ngoroutine ")
 		assert.Contains(t, errs[1], "lru: save panicked or exited: runtime.Goexit was called\n\ngoroutine ")

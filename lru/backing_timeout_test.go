@@ -45,8 +45,7 @@ func TestLoadTimeoutInRealAndVirtualTime(t *testing.T) {
 	close(hang)
 	synctest.Test(t, func(t *testing.T) {
 		timesOut(-2)
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		synctest.Sleep(time.Hour)
 		assertGet(t, c, -2, 8)
 	})
 	require.NoError(t, c.Close(bg))

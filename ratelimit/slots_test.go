@@ -314,8 +314,7 @@ func TestSlotsWaitWithChangedCount(t *testing.T) {
 			s.size.Store(size)
 			time.Sleep(999 * time.Millisecond)
 			first.cancel() // must not postpone the change
-			time.Sleep(time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(time.Millisecond)
 			holder.release()
 			for i, w := range waiters {
 				assert.Equal(t, want[i], w.state(), "waiter %d with %d slots", i, size)
@@ -334,8 +333,7 @@ func TestSlotsWaitResumesManyKeys(t *testing.T) {
 		}
 		synctest.Wait()
 		s.size.Store(1)
-		time.Sleep(time.Second)
-		synctest.Wait()
+		synctest.Sleep(time.Second)
 		keys, _ := s.Size()
 		assert.Equal(t, waiters, keys)
 	})
@@ -347,8 +345,7 @@ func TestSlotsWaitLooksUpCountOncePerSecond(t *testing.T) {
 		for range 100 {
 			s.startWait(t, "key")
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		synctest.Sleep(time.Minute)
 		assert.EqualValues(t, 100+60, s.lookups.Load())
 	})
 }

@@ -150,8 +150,7 @@ func startWorkers(t *testing.T, d ratelimit.Decider) (allowedIn func(time.Durati
 		})
 	}
 	return func(span time.Duration) int64 {
-		time.Sleep(span)
-		synctest.Wait()
+		synctest.Sleep(span)
 		return allowed.Swap(0)
 	}
 }

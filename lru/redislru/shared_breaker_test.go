@@ -46,8 +46,7 @@ func withFakeNode(t *testing.T, test func(t *testing.T, n *fakeNode)) {
 
 // after waits for d, and then returns the breaker's decision on a read.
 func (n *fakeNode) after(d time.Duration) error {
-	time.Sleep(d)
-	synctest.Wait()
+	synctest.Sleep(d)
 	return n.admit("a", "k")
 }
 

@@ -21,8 +21,7 @@ func TestSyncPolicies(t *testing.T) {
 			l := open(t, dir, hints.WithSync(every))
 			for range 3 {
 				put(t, l, "a", "k", "v")
-				time.Sleep(2 * time.Second)
-				synctest.Wait()
+				synctest.Sleep(2 * time.Second)
 			}
 			put(t, l, "a", "k", "v")
 			require.NoError(t, l.Close())
@@ -75,8 +74,7 @@ func TestBackgroundSyncCoversAllHints(t *testing.T) {
 			for range 3 { // enough to start a new segment
 				put(t, l, "a", "k", strings.Repeat("v", 600))
 			}
-			time.Sleep(time.Second)
-			synctest.Wait()
+			synctest.Sleep(time.Second)
 			require.Zero(t, unsynced(), "after the interval")
 		}
 		put(t, l, "a", "k", "v")

@@ -144,13 +144,13 @@ func TestMeterSettles(t *testing.T) {
 
 func TestSettlementAfterClientDisconnect(t *testing.T) {
 	m := newMeteredService(t)
-	server := httptest.NewServer(m.handler(t, func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewTestServer(t, m.handler(t, func(w http.ResponseWriter, r *http.Request) {
 		reportCost(t, 4000)(w, r)
 		io.WriteString(w, "first chunk")
 		assert.NoError(t, http.NewResponseController(w).Flush())
 		<-r.Context().Done()
 	}))
-	resp, err := server.Client().Get(server.URL + "/alice")
+	resp, err := server.Client().Get("http://example.com/alice")
 	require.NoError(t, err)
 	assert.Equal(t, int64(1), m.used("alice")[1], "the stream should hold its slot")
 	resp.Body.Close()

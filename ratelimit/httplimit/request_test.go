@@ -39,7 +39,7 @@ func TestRequestChangesReachCaller(t *testing.T) {
 					assert.Len(t, files, 1, "the temporary file should exist until the request finishes")
 				})
 			}
-			server := httptest.NewServer(outside(limit.Handler(uploadHandler(t))))
+			server := httptest.NewTestServer(t, outside(limit.Handler(uploadHandler(t))))
 			var body bytes.Buffer
 			form := multipart.NewWriter(&body)
 			part, err := form.CreateFormFile("file", "name")
@@ -48,12 +48,12 @@ func TestRequestChangesReachCaller(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, form.WriteField("field", "value"))
 			require.NoError(t, form.Close())
-			resp, err := http.Post(server.URL+"/users/7/files/a/b", form.FormDataContentType(), &body)
+			resp, err := server.Client().Post("http://example.com/users/7/files/a/b", form.FormDataContentType(), &body)
 			require.NoError(t, err)
 			_, err = io.Copy(io.Discard, resp.Body)
 			require.NoError(t, err)
 			resp.Body.Close()
-			server.Close()
+			server.Close() // waits for the handler
 			files, err := os.ReadDir(dir)
 			require.NoError(t, err)
 			assert.Empty(t, files)

@@ -54,12 +54,11 @@ func TestCustomResponseStatus(t *testing.T) {
 			if c.chosen != 0 {
 				want = c.chosen
 			}
-			server := httptest.NewServer(m.Handler(new(recordingHandler)))
-			resp, err := server.Client().Post(server.URL, "text/plain", nil)
+			server := httptest.NewTestServer(t, m.Handler(new(recordingHandler)))
+			resp, err := server.Client().Post("http://example.com", "text/plain", nil)
 			require.NoError(t, err, name)
 			resp.Body.Close()
 			assert.Equal(t, want, resp.StatusCode, name)
-			server.Close()
 		}
 	}
 }

@@ -278,8 +278,7 @@ func testRenewalAfterLongPause(t *testing.T, age time.Duration) {
 		s := newSlots(t, store, 1, redislimit.WithTimeout(500*time.Millisecond), redislimit.WithSlotTTL(ttl))
 		acquireKeys(t, s, held)
 		store.roundTrip.Store(new(func(any, []string) {}))
-		time.Sleep(age)
-		synctest.Wait()
+		synctest.Sleep(age)
 
 		var renewed atomic.Int64
 		recovery := time.Now().Add(ttl - 3500*time.Millisecond)

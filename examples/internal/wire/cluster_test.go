@@ -25,8 +25,8 @@ func TestClusterNames(t *testing.T) {
 			logged.Reset()
 			var served atomic.Int64
 			count := http.HandlerFunc(func(http.ResponseWriter, *http.Request) { served.Add(1) })
-			server := httptest.NewServer(WithCluster(receiver, "a", WithProofs("a", count)))
-			peers := ClusterPeers(sender, server.Client(), func(string) string { return server.Listener.Addr().String() })
+			server := httptest.NewTestServer(t, WithCluster(receiver, "a", WithProofs("a", count)))
+			peers := ClusterPeers(sender, server.Client(), anyAddress)
 			for _, path := range []string{"/i/put", "/v1/state", "/v1/kv/key"} {
 				_, err := Post(t.Context(), peers, "a", path, nil)
 				if sender == receiver {
@@ -67,20 +67,21 @@ func TestClusterWithoutCallID(t *testing.T) {
 
 // A node that verifies call IDs but ignores cluster names must also reject a named cluster's calls.
 func TestReceiverIgnoresClusterName(t *testing.T) {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewTestServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del(headerCluster)
 		WithProofs("a", http.NotFoundHandler())(w, r)
 	}))
-	defer server.Close()
-	peers := ClusterPeers("red", server.Client(), func(string) string { return server.Listener.Addr().String() })
+	peers := ClusterPeers("red", server.Client(), anyAddress)
 	_, err := Post(t.Context(), peers, "a", "/i/put", nil)
 	require.ErrorIs(t, err, ErrUnsent)
 }
 
+// A test server's client sends every request to that server.
+func anyAddress(string) string { return "example.com" }
+
 func TestClientOfNamedCluster(t *testing.T) {
-	server := httptest.NewServer(WithCluster("red", "a", WithProofs("a", http.NotFoundHandler())))
-	defer server.Close()
-	peers := ClientPeers(server.Client(), func(string) string { return server.Listener.Addr().String() })
+	server := httptest.NewTestServer(t, WithCluster("red", "a", WithProofs("a", http.NotFoundHandler())))
+	peers := ClientPeers(server.Client(), anyAddress)
 	_, err := Post(t.Context(), peers, "a", "/v1/kv/key", nil)
 	assert.Equal(t, http.StatusNotFound, Status(err))
 	_, err = Post(t.Context(), peers, "a", "/i/get", nil)

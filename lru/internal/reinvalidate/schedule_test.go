@@ -41,14 +41,12 @@ func newRecorder() *recorder {
 }
 
 func (r *recorder) failAt(at time.Duration, key float64) {
-	time.Sleep(at - time.Since(r.start))
-	synctest.Wait()
+	synctest.Sleep(at - time.Since(r.start))
 	r.Failed(key)
 }
 
 func (r *recorder) drain() {
-	time.Sleep(time.Minute)
-	synctest.Wait()
+	synctest.Sleep(time.Minute)
 }
 
 func TestNewFailureKeepsEarlierRepetitions(t *testing.T) {
