@@ -25,6 +25,8 @@ func parts() map[string]func() error {
 		"httpgossip-visitor-summaries": visitSeedWithSummaries,
 		"httpquorum-replicas":          serveReplicas,
 		"httpquorum-coordinator":       runCoordinator,
+		"httpquorum-sources":           serveSources,
+		"httpquorum-refill":            runRefill,
 	}
 	for name, run := range map[string]func() error{"gossip-first": runInitiator, "gossip-second": runResponder} {
 		all[name] = run

@@ -1,0 +1,195 @@
+package httpquorum
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"runtime/debug"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/distkit/distkit/internal/errlog"
+	"github.com/distkit/distkit/internal/sleep"
+	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/internal/httpcall"
+	"github.com/distkit/distkit/ring"
+)
+
+const (
+	maxRanges = 4096 // per comparison, so that they fill a quarter of maxComparison
+	maxPuts   = 8
+
+	errNoAntiEntropy = errlog.Text("it lacks WithAntiEntropy, or runs an older release")
+	errRowTooLarge   = errlog.Text("a row exceeds the client's WithMaxValue")
+	errRowNotIndexed = errlog.Text("its tree has an entry for which Index.Key finds no row")
+	errHashMismatch  = errlog.Text("the tree hashes keys differently from the ring; fill it with PutString, and pass the same WithSecret to both")
+)
+
+// A puller copies rows from the other members during one epoch.
+type puller struct {
+	*replica
+	*epoch
+	client *Client
+	every  time.Duration
+	final  time.Time // pulls that begin at or after this time can end the refill
+
+	turn            chan struct{} // held while pulling from a peer, and guards the next field
+	putFailingSince time.Time     // zero unless the last batch had a failed Put
+}
+
+// pull copies the rows in ranges that differ on peer. It returns nil only if it has missed none.
+func (p *puller) pull(ctx context.Context, peer string, ranges []ring.Range) error {
+	const probe, full = true, false
+	if positions, done, err := p.compare(ctx, peer, ranges, probe); err != nil || done && len(positions) == 0 {
+		return err
+	}
+
+	// Take turns in a random order, so that each row is copied once, and not always from the same peer.
+	sleep.For(ctx, rand.N(20*time.Millisecond))
+	select {
+	case p.turn <- struct{}{}:
+		defer func() { <-p.turn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	positions, _, err := p.compare(ctx, peer, ranges, full)
+	// A row that always fails must not always come before the same others.
+	rand.Shuffle(len(positions), func(i, j int) { positions[i], positions[j] = positions[j], positions[i] })
+	return errors.Join(err, p.copyRows(ctx, peer, positions))
+}
+
+// compare returns the positions at which peer has a row that this node lacks or has another version of. It
+// returns those that it has found even with an error. A probe gives up if it would need a second round trip.
+func (p *puller) compare(ctx context.Context, peer string, ranges []ring.Range, probe bool) (positions []uint64, done bool, err error) {
+	for chunk := range slices.Chunk(ranges, maxRanges) {
+		session, err := p.index.Snapshot().Initiate(merkle.WithRanges(chunk...), merkle.WithMaxMessage(maxComparison))
+		if err != nil {
+			return positions, false, comparisonError(err)
+		}
+		var reply []byte
+		for {
+			request, done, err := session.Next(nil, reply)
+			for d := range session.Diffs() {
+				if d.HasRemote {
+					positions = append(positions, d.Hash)
+				}
+			}
+			if done {
+				break
+			}
+			if err != nil || probe && reply != nil {
+				return positions, false, comparisonError(err)
+			}
+			if reply, err = p.post(ctx, peer, opCompare, request); err != nil {
+				return positions, false, err
+			}
+		}
+	}
+	return positions, true, nil
+}
+
+// copyRows stores peer's rows at positions. It continues after a row that is too large or badly indexed,
+// but then returns an error. If the row was merely deleted, the next pull does not ask for it.
+func (p *puller) copyRows(ctx context.Context, peer string, positions []uint64) (skipped error) {
+	for len(positions) > 0 {
+		batch := positions[:min(len(positions), maxRows)]
+		reply, err := p.post(ctx, peer, opRows, encodePositions(batch))
+		if errors.Is(err, httpcall.ErrTooLarge) { // only a reply with a single row can be
+			positions, skipped = positions[1:], errRowTooLarge
+			continue
+		} else if err != nil {
+			return err
+		}
+		rows, err := parseRows(reply, len(batch))
+		if err != nil {
+			return err
+		}
+		for i, row := range rows {
+			if row.key == nil {
+				skipped = errRowNotIndexed
+			} else if p.ring.Hash(row.key) != batch[i] {
+				rows[i].value, skipped = nil, errHashMismatch
+			}
+		}
+		if err := p.putAll(ctx, rows); err != nil {
+			// Keep the turn while backing off, because the other peers' rows would fail too.
+			p.putFailingSince = cmp.Or(p.putFailingSince, time.Now())
+			sleep.For(ctx, min(max(time.Since(p.putFailingSince)/2, time.Second), maxBackoff))
+			return because("this node's Store.Put failed", err)
+		}
+		positions, p.putFailingSince = positions[len(rows):], time.Time{}
+	}
+	return skipped
+}
+
+// putAll stores rows concurrently, and stops at the first failure.
+func (p *puller) putAll(ctx context.Context, rows []row) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var workers sync.WaitGroup
+	for first := range min(maxPuts, len(rows)) {
+		workers.Go(func() {
+			for i := first; i < len(rows) && ctx.Err() == nil; i += maxPuts {
+				if err := p.guard(func() error { return p.put(ctx, rows[i]) }); err != nil {
+					fail(err)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	return context.Cause(ctx)
+}
+
+func (p *puller) put(ctx context.Context, r row) error {
+	if r.value == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.handler.timeout)
+	defer cancel()
+	err := p.handler.store.Put(ctx, string(r.key), slices.Clone(r.value)) // a store that keeps it must not pin the reply
+	if quorum.IsPermanent(err) {
+		errlog.Print(p.source, "repair skipped a row that the store rejected", err)
+		return nil
+	}
+	return err
+}
+
+// post sends a request to peer, notes whether the peer is marked, and returns the rest of the reply.
+func (p *puller) post(ctx context.Context, peer, op string, request []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.client.timeout)
+	defer cancel()
+	reply, err := p.client.call(ctx, http.MethodPost, quorum.Target{Node: peer, Owner: peer}, op, request)
+	if status, ok := errors.AsType[*StatusError](err); ok {
+		// An older release ignores the body, so it finds the checksum wrong.
+		if !errors.Is(err, ErrForeignAnswer) && (status.Code == http.StatusBadRequest || status.Code == http.StatusMisdirectedRequest) {
+			return nil, errNoAntiEntropy
+		}
+		return nil, errlog.Text(fmt.Sprintf("status %d; see the peer's log", status.Code))
+	}
+	switch {
+	case err != nil:
+		return nil, err
+	case len(reply) == 0 || reply[0] > replyMarked:
+		return nil, errMalformed
+	case reply[0] == replyMarked && p.marked:
+		p.markedPeers.Store(peer, true)
+		p.widen()
+	}
+	return reply[1:], nil
+}
+
+// guard converts a panic in f to an error. A row that causes one would otherwise crash the node at every start.
+func (p *puller) guard(f func() error) (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = errlog.Text("panic")
+			errlog.Print(p.source, "repair panicked", errlog.Text(fmt.Sprintf("%v\n%s", v, debug.Stack())))
+		}
+	}()
+	return f()
+}

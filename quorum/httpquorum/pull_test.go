@@ -1,0 +1,313 @@
+package httpquorum_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distkit/distkit"
+	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/httpquorum"
+	"github.com/distkit/distkit/ring"
+	"github.com/stretchr/testify/require"
+)
+
+// fill puts n more rows on b and c.
+func (c *storeCluster) fill(n, size int) {
+	for i := range n {
+		key, value := fmt.Sprint("extra-", i), append([]byte("1 "), make([]byte, size)...)
+		c.nodes["b"].disk.set(key, value)
+		c.nodes["c"].disk.set(key, value)
+	}
+}
+
+func succeed(context.Context, string) error { return nil }
+
+func TestPullCopiesEachRowOnce(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		c.fill(1000, 4000)
+		node := c.wipe("a")
+		var mu sync.Mutex
+		var active, peak int
+		node.disk.beforePut(func(context.Context, string) error {
+			mu.Lock()
+			active++
+			peak = max(peak, active)
+			mu.Unlock()
+			time.Sleep(ms)
+			mu.Lock()
+			active--
+			mu.Unlock()
+			return nil
+		})
+		c.start("a")
+		c.settle()
+		require.Len(t, node.disk.rows(), 1200)
+		require.EqualValues(t, 1200, node.disk.puts.Load())
+		require.Equal(t, 8, peak)
+		require.Zero(t, c.oversized.Load())
+	})
+}
+
+func TestPullOrderIsRandom(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		first := map[string]bool{}
+		for i := 0; i < 100 && len(first) < 2; i++ {
+			var once sync.Once
+			c.beforeRequest(func(r *http.Request) error {
+				if r.URL.Query().Get("key") == "rows" {
+					once.Do(func() { first[r.URL.Host] = true })
+				} else if r.URL.Host == "c" {
+					time.Sleep(ms) // b is always the first to respond
+				}
+				return nil
+			})
+			c.wipe("a")
+			c.start("a")
+			synctest.Sleep(time.Second)
+		}
+		require.Len(t, first, 2)
+	})
+}
+
+func TestPullOfUnusualRows(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		rows := map[string][]byte{"": []byte("1"), "empty": {}, "\x00\xff": {0}, strings.Repeat("k", 1e4): make([]byte, 1<<20)}
+		for key, value := range rows {
+			c.nodes["b"].disk.set(key, value)
+		}
+		node := c.wipe("a")
+		c.start("a")
+		c.settle()
+		for key, value := range rows {
+			require.Equal(t, value, node.disk.value(key))
+		}
+	})
+}
+
+// Two heavy nodes share more ranges than one message can list.
+func TestPullOfManyRanges(t *testing.T) {
+	withStore(t, []string{"a", "b", "c", "d"}, func(t *testing.T, c *storeCluster) {
+		heavy, err := ring.New(ring.Nodes("a", "b", "c", "d"), ring.WithVirtualNodes(25_000))
+		require.NoError(t, err)
+		shared := 0
+		for range heavy.SharedRanges("a", "b", 3) {
+			shared++
+		}
+		require.Greater(t, shared, 8192)
+		for name := range c.nodes {
+			c.kill(name)
+		}
+		c.setRing(heavy)
+		for _, name := range []string{"b", "c", "d"} {
+			c.serve(name)
+		}
+		c.wipe("a")
+		c.serve("a")
+		c.writeAll(heavy)
+		c.wipe("a")
+		c.start("a")
+		synctest.Sleep(time.Second)
+		require.Zero(t, c.missing("a"))
+	})
+}
+
+func TestPullOfOversizedRow(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		c.nodes["b"].disk.set("large", make([]byte, 513<<10))
+		node := c.wipe("a")
+		c.start("a", httpquorum.WithMaxValue(100))
+		synctest.Sleep(100 * ms)
+		require.Zero(t, c.missing("a"))
+		synctest.Sleep(11 * time.Second)
+		require.Equal(t, 200, c.rejects("a"))
+		c.requireLogged("the refill is stuck", "WithMaxValue")
+
+		c.kill("a")
+		c.start("a", httpquorum.WithMaxValue(math.MaxInt64))
+		c.settle()
+		require.Len(t, node.disk.value("large"), 513<<10)
+	})
+}
+
+func TestPullOntoFullDisk(t *testing.T) {
+	withStore(t, fiveNodes, func(t *testing.T, c *storeCluster) {
+		c.fill(2000, 0)
+		node := c.wipe("a")
+		node.disk.beforePut(func(context.Context, string) error { return fmt.Errorf("%s: %w", private, syscall.ENOSPC) })
+		c.start("a")
+		synctest.Sleep(20 * time.Second)
+		var reads int64
+		for _, source := range c.nodes {
+			reads += source.disk.gets.Load()
+		}
+		require.LessOrEqual(t, reads, int64(8*256))
+		require.LessOrEqual(t, node.disk.puts.Load(), int64(8*8))
+		c.requireLogged("the refill is stuck", "Store.Put failed", "no space left on device")
+
+		node.disk.beforePut(succeed)
+		c.settle()
+		require.Zero(t, c.missing("a"))
+	})
+}
+
+func TestPullSkipsRejectedRow(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		c.wipe("a").disk.beforePut(func(_ context.Context, key string) error {
+			if key == keyName(7) {
+				return quorum.Permanent(errors.New(key))
+			}
+			return nil
+		})
+		c.start("a")
+		c.settle()
+		require.Equal(t, 1, c.missing("a"))
+		c.requireLogged("repair skipped a row that the store rejected")
+	})
+}
+
+// A row that cannot be copied must keep the node from settling, but not strand the other rows.
+func TestPullOfBadRow(t *testing.T) {
+	const bad = private
+	failing := func(err func(context.Context) error) func(context.Context, string) error {
+		return func(ctx context.Context, key string) error {
+			if key == bad {
+				return err(ctx)
+			}
+			return nil
+		}
+	}
+	broken := failing(func(context.Context) error { return syscall.EIO })
+	for name, tc := range map[string]struct {
+		damage func(source, target *disk)
+		want   string
+	}{
+		"Get fails": {func(source, _ *disk) { source.beforeGet(broken) }, "status 500"},
+		"Get fails permanently": {func(source, _ *disk) {
+			source.beforeGet(failing(func(context.Context) error { return quorum.Permanent(errors.New(private)) }))
+		}, "status 500"},
+		"Put fails":  {func(_, target *disk) { target.beforePut(broken) }, "input/output error"},
+		"Put panics": {func(_, target *disk) { target.beforePut(failing(func(context.Context) error { panic("bug") })) }, "repair panicked"},
+		"Put hangs": {func(_, target *disk) {
+			target.beforePut(failing(func(ctx context.Context) error {
+				<-ctx.Done()
+				return ctx.Err()
+			}))
+		}, "deadline exceeded"},
+		"no key":    {func(source, _ *disk) { delete(source.keys, distkit.HashString(bad)) }, "Index.Key finds no row"},
+		"wrong key": {func(source, _ *disk) { source.keys[distkit.HashString(bad)] = keyName(0) }, "hashes keys differently"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStore(t, abc, func(t *testing.T, c *storeCluster) {
+				source, node := c.nodes["b"].disk, c.wipe("a")
+				source.set(bad, []byte("1"))
+				tc.damage(source, node.disk)
+				c.start("a")
+				synctest.Sleep(20 * time.Minute)
+				require.False(t, node.handler.Settled())
+				require.Zero(t, c.missing("a"))
+				c.requireLogged("the refill is stuck", tc.want)
+			})
+		})
+	}
+}
+
+func TestPullOfRowsDeletedMeanwhile(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		c.fill(10, 0)
+		delete(c.nodes["b"].disk.values, "extra-0") // expired, but still indexed
+		c.beforeRequest(func(r *http.Request) error {
+			if r.URL.Query().Get("key") == "rows" {
+				c.nodes["b"].disk.purge("extra-1")
+				c.nodes["c"].disk.purge("extra-0")
+				c.nodes["c"].disk.purge("extra-1")
+			}
+			return nil
+		})
+		node := c.wipe("a")
+		c.start("a")
+		c.settle()
+		require.Len(t, node.disk.rows(), 208)
+		require.Empty(t, c.log.String())
+	})
+}
+
+// A whole batch would take longer than the timeout.
+func TestPullFromSlowStore(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		c.nodes["b"].disk.beforeGet(func(context.Context, string) error {
+			time.Sleep(200 * ms)
+			return nil
+		})
+		c.wipe("a")
+		c.start("a")
+		c.settle()
+		require.Zero(t, c.missing("a"))
+		require.Empty(t, c.log.String())
+	})
+}
+
+func TestPullCopiesAfterFailedComparison(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		c.fill(40_000, 0)
+		c.kill("c")
+		node := c.wipe("a")
+		var comparisons atomic.Int64
+		c.beforeRequest(func(r *http.Request) error {
+			if r.URL.Query().Get("key") == "compare" && r.URL.Host == "b" && comparisons.Add(1) > 3 {
+				return syscall.ECONNRESET
+			}
+			return nil
+		})
+		c.start("a")
+		synctest.Sleep(time.Second)
+		require.NotEmpty(t, node.disk.rows())
+		require.Less(t, len(node.disk.rows()), 40_000)
+		require.Zero(t, c.oversized.Load())
+	})
+}
+
+func TestPullFromMisconfiguredPeer(t *testing.T) {
+	for want, damage := range map[string]func(c *storeCluster){
+		"different secret": func(c *storeCluster) {
+			c.nodes["b"].disk = newDisk(merkle.WithSumSecret(secret))
+			c.serve("b")
+		},
+		"status 502":      func(c *storeCluster) { c.serving.Store("b", quotingPage(http.StatusBadGateway, "b")) },
+		"status 400":      func(c *storeCluster) { c.serving.Store("b", quotingPage(http.StatusBadRequest, "b")) },
+		"status 421":      func(c *storeCluster) { c.serving.Store("b", c.nodes["c"].handler) },
+		"repair panicked": func(c *storeCluster) { c.nodes["a"].disk.panicsInSnapshot.Store(true) },
+	} {
+		t.Run(want, func(t *testing.T) {
+			withStore(t, abc, func(t *testing.T, c *storeCluster) {
+				c.kill("b")
+				node := c.wipe("a")
+				c.start("a")
+				damage(c)
+				synctest.Sleep(time.Minute)
+				require.False(t, node.handler.Settled())
+				c.requireLogged("the refill is stuck", want)
+			})
+		})
+	}
+}
+
+func TestPullNeedsSignature(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		w := httptest.NewRecorder()
+		c.nodes["a"].handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/?owner=a&key=rows", bytes.NewReader(make([]byte, 8))))
+		require.Equal(t, http.StatusForbidden, w.Code)
+	})
+}
