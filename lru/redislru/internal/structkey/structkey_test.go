@@ -1,0 +1,169 @@
+package structkey
+
+import (
+	"encoding/hex"
+	"errors"
+	"math"
+	"net/netip"
+	"reflect"
+	"strconv"
+	"testing"
+	"time"
+	"uuid"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func layoutOf[K any]() *Layout { return Of(reflect.TypeFor[K]()) }
+
+type owner struct {
+	Org string
+	id  uint16
+}
+
+// handle is a uintptr with text methods, which reject zero.
+type handle uintptr
+
+func (h *handle) MarshalText() ([]byte, error) {
+	if *h == 0 {
+		return nil, errors.New("it is zero")
+	}
+	return strconv.AppendUint(nil, uint64(*h), 16), nil
+}
+
+func (h *handle) UnmarshalText(text []byte) error {
+	n, err := strconv.ParseUint(string(text), 16, 32)
+	*h = handle(n)
+	return err
+}
+
+type everything struct {
+	owner
+	Parent struct{ Owner owner }
+	Slug   string
+	Month  time.Month // has a String method
+	big    uint64
+	live   bool
+	sum    [2]byte
+	day    time.Time
+	ID     uuid.UUID
+	Addr   netip.Addr
+	handle handle `json:"-"`
+	_      int
+	_      *int
+	_      struct{}
+}
+
+const everythingText = "Addr=%3A%3A1&ID=ab000000-0000-0000-0000-000000000000&Month=5&Parent.Owner.Org=b&Parent.Owner.id=2" +
+	"&Slug=x%26y%3D%3B+%FF&_=0&big=18446744073709551615&day=2027-01-03T00%3A00%3A00Z&handle=ff&live=true&owner.Org=a&owner.id=1&sum=abcd"
+
+// Different releases share these texts and shapes through Redis, so they must never change.
+func TestEveryKind(t *testing.T) {
+	key := everything{
+		owner: owner{"a", 1}, Slug: "x&y=; \xff", Month: time.May, big: math.MaxUint64, live: true, sum: [2]byte{0xab, 0xcd},
+		day: time.Date(2027, 1, 3, 0, 0, 0, 0, time.UTC), ID: uuid.UUID{0xab}, Addr: netip.IPv6Loopback(), handle: 255,
+	}
+	key.Parent.Owner = owner{"b", 2}
+	l := layoutOf[everything]()
+	require.NoError(t, l.Err)
+	assert.Equal(t, "struct:Addr=text.Addr&ID=text.UUID&Month=int&Parent.Owner.Org=string&Parent.Owner.id=int"+
+		"&Slug=string&_=int&big=int&day=text.Time&handle=text.handle&live=bool&owner.Org=string&owner.id=int&sum=bytes2", l.Shape)
+
+	text, err := l.Format(&key)
+	require.NoError(t, err)
+	assert.Equal(t, everythingText, text)
+	var parsed everything
+	require.True(t, l.Parse(text, &parsed))
+	assert.Equal(t, key, parsed)
+
+	_, err = l.Format(new(everything))
+	assert.EqualError(t, err, "field handle: it is zero")
+}
+
+func TestShapes(t *testing.T) {
+	type name string
+	shape := layoutOf[owner]().Shape
+	assert.Equal(t, shape, layoutOf[struct {
+		id  int64
+		Org name
+	}]().Shape, "order, width and type names must not matter")
+	assert.Equal(t, "struct:", layoutOf[struct{}]().Shape)
+
+	seen := map[string]bool{}
+	for _, l := range []*Layout{
+		layoutOf[struct{ F string }](),
+		layoutOf[struct{ G string }](),
+		layoutOf[struct{ F, G string }](),
+		layoutOf[struct{ F, _ string }](),
+		layoutOf[struct{ F int }](),
+		layoutOf[struct{ F bool }](),
+		layoutOf[struct{ F [16]byte }](),
+		layoutOf[struct{ F [20]byte }](),
+		layoutOf[struct{ F uuid.UUID }](),
+		layoutOf[struct{ F time.Time }](),
+		layoutOf[struct{ F struct{ F string } }](),
+	} {
+		assert.False(t, seen[l.Shape], "two types have the shape %s", l.Shape)
+		seen[l.Shape] = true
+	}
+}
+
+func TestTypesWithoutLayout(t *testing.T) {
+	assert.Nil(t, layoutOf[string]())
+	assert.Nil(t, layoutOf[handle]())
+	assert.Nil(t, layoutOf[*owner]())
+	assert.Nil(t, layoutOf[time.Time]())
+	assert.Nil(t, layoutOf[struct{ time.Time }](), "the promoted MarshalText must be kept")
+}
+
+func TestUnsupportedFields(t *testing.T) {
+	for want, l := range map[string]*Layout{
+		"F has type float64":      layoutOf[struct{ F, G float64 }](),
+		"F has type complex64":    layoutOf[struct{ F complex64 }](),
+		"F has type uintptr":      layoutOf[struct{ F uintptr }](),
+		"F has type *time.Time":   layoutOf[struct{ F *time.Time }](),
+		"F has type interface {}": layoutOf[struct{ F any }](),
+		"F has type structkey.T":  layoutOf[struct{ F Text }](),
+		"F has type chan int":     layoutOf[struct{ F chan int }](),
+		"F has type [2]int":       layoutOf[struct{ F [2]int }](),
+		"F.g has type *int":       layoutOf[struct{ F struct{ g *int } }](),
+	} {
+		assert.ErrorContains(t, l.Err, "field "+want)
+	}
+}
+
+func TestParseInvalidText(t *testing.T) {
+	type key struct {
+		N   int8
+		On  bool
+		Sum [1]byte
+		H   handle
+	}
+	l := layoutOf[key]()
+	require.True(t, l.Parse("H=1&N=127&On=true&Sum=ff", new(key)))
+	for _, text := range []string{
+		"", "%", "H=x&N=1&On=true&Sum=ff", "H=1&N=128&On=true&Sum=ff", "H=1&N=1&On=yes&Sum=ff",
+		"H=1&N=1&On=true&Sum=", "H=1&N=1&On=true&Sum=zz", "H=1&N=1&On=true&Sum=" + hex.EncodeToString(make([]byte, 1000)),
+	} {
+		assert.False(t, l.Parse(text, new(key)), "%.100q", text)
+	}
+}
+
+// FuzzParse checks that a parsed key's text parses to a key with the same text.
+func FuzzParse(f *testing.F) {
+	f.Add(everythingText)
+	l := layoutOf[everything]()
+	f.Fuzz(func(t *testing.T, input string) {
+		var key, again everything
+		if !l.Parse(input, &key) {
+			return
+		}
+		if text, err := l.Format(&key); err == nil {
+			require.True(t, l.Parse(text, &again))
+			textAgain, err := l.Format(&again)
+			require.NoError(t, err)
+			require.Equal(t, text, textAgain)
+		}
+	})
+}
