@@ -64,13 +64,13 @@ func TestLogOfHiddenPanic(t *testing.T) {
 				require.NoError(t, err)
 				require.NoError(t, coord.Close(t.Context()))
 			})
-			require.Regexp(t, `^quorum: recovered from a panic: quorum: `+c.want+` panicked: oops\n(\t.*\n)+$`, logged.String())
-			require.Contains(t, logged.String(), "observe_log_test.go")
+			require.Regexp(t, `^quorum: node c: recovered from a panic: `+c.want+` panicked: oops\n(\t.*\n)+$`, logged.Brief())
+			require.Contains(t, logged.Brief(), "observe_log_test.go")
 		})
 	}
 }
 
-// These panics go to slog, with no limit on their rate or length.
+// A long panic value does not cut off the stack.
 func TestLogOfCallbackPanics(t *testing.T) {
 	long := strings.Repeat("x", 10_000)
 	for what, opts := range map[string][]quorum.Option{
@@ -94,8 +94,7 @@ func TestLogOfCallbackPanics(t *testing.T) {
 			}
 			require.NoError(t, c.Close(t.Context()))
 		})
-		require.Contains(t, logged.String(), "ERROR quorum: "+what+" panicked: "+long+"\ngoroutine ")
-		require.Equal(t, 2, strings.Count(logged.String(), " op=write node=c\n"), what)
+		require.Regexp(t, `(?m)^ERROR quorum: recovered from a panic component="node c" cause="`+what+` panicked: x+" count=1 stack="goroutine .*created by `, logged.String())
 	}
 }
 
@@ -128,7 +127,7 @@ func TestLogOfMissedWrites(t *testing.T) {
 				coord, err := quorum.New(3, 2, 2, quorum.WithHealth(func(node string) bool { return !c.down || node != "c" }))
 				require.NoError(t, err)
 				for write := range 6 {
-					require.Empty(t, logged.String())
+					require.Empty(t, logged.Brief())
 					call := callC(func() error {
 						time.Sleep(time.Millisecond) // after the quorum
 						return c.call(write)
@@ -147,9 +146,9 @@ func TestLogOfMissedWrites(t *testing.T) {
 				require.NoError(t, coord.Close(t.Context()))
 			})
 			if c.want != "" {
-				c.want = `quorum: node "c": keeps missing writes: ` + c.want + "\n"
+				c.want = `quorum: node c: a node keeps missing writes: ` + c.want + "\n"
 			}
-			require.Equal(t, c.want, logged.String())
+			require.Equal(t, c.want, logged.Brief())
 		})
 	}
 }

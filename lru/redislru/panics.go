@@ -2,14 +2,14 @@ package redislru
 
 import (
 	"fmt"
-	"os"
-	"runtime/debug"
+
+	"github.com/distkit/distkit/internal/errlog"
 )
 
-// printPanic recovers from a panic and prints it. Defer it before calling user code that can run in
-// the background, where one invalidation or Redis error would otherwise crash every process.
-func printPanic(name string) {
+// logPanic recovers from a panic in callback and logs it. noun and name identify the cache. Defer it before calling
+// user code that can run in the background, where one invalidation or Redis error would otherwise crash every process.
+func logPanic(noun, name, callback string) {
 	if p := recover(); p != nil {
-		fmt.Fprintf(os.Stderr, "redislru: %s panicked: %v\n\n%s", name, p, debug.Stack())
+		errlog.Print(fmt.Sprintf("redislru: %s %q", noun, name), "a callback panicked", errlog.Recovered(fmt.Sprint(callback, ": ", p)))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distkit/distkit/internal/errlog"
 	"github.com/distkit/distkit/lru/internal/tier"
 	"github.com/distkit/distkit/lru/redislru/internal/batch"
 	"github.com/distkit/distkit/lru/redislru/internal/lastknown"
@@ -296,7 +297,7 @@ func (s *sharedStore) readTogether(ctx context.Context, node string, names []str
 			result.Err = callErr
 			trip.inFlight = r.Done()
 		case r.Err != nil:
-			result.Err = fmt.Errorf("%w: %w", ErrUnavailable, r.Err)
+			result.Err = fmt.Errorf("%w: %w", ErrUnavailable, errlog.OwnCommand(r.Err))
 			if transport.IsErrorReply(r.Err) {
 				continue
 			}

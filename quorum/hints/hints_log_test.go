@@ -25,7 +25,7 @@ func deliver(context.Context, hints.Hint) error { return nil }
 func TestLoggedExpiry(t *testing.T) {
 	const (
 		owner = "a\nforged"
-		want  = `hints: owner "a\nforged": the node has missed writes and needs repair: 2 hints expired` + "\n"
+		want  = `hints: owner a\nforged: the node has missed writes and needs repair (2 times): hints expired` + "\n"
 	)
 	value := strings.Repeat(private, 1000)
 	replay := func(opts ...hints.ReplayOption) func(hints.Store) error {
@@ -53,7 +53,7 @@ func TestLoggedExpiry(t *testing.T) {
 			put(t, c.store, owner, private, value)
 			require.NoError(t, c.expire(c.store))
 			require.Empty(t, pending(c.store, owner))
-			require.Equal(t, c.want, logged.String())
+			require.Equal(t, c.want, logged.Brief())
 		})
 	}
 }
@@ -70,11 +70,11 @@ func TestLoggedCorruption(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte(strings.Replace(string(data), private, "PRIVATE", 1)), 0o600))
 
 	require.Equal(t, "intact=v", keys(l, "a"))
-	const whileOpen = `hints: owner "a": a hint was lost: its record is corrupt or missing` + "\n"
-	require.Equal(t, whileOpen, logged.String())
+	const whileOpen = `hints: owner a: hints were lost: a record is corrupt or missing` + "\n"
+	require.Equal(t, whileOpen, logged.Brief())
 	require.ErrorIs(t, l.Close(), hints.ErrCorrupt)
 	open(t, dir)
-	require.Equal(t, whileOpen+fmt.Sprintf("hints: log %q: hints were lost: 1 corrupt records or files\n", dir), logged.String())
+	require.Equal(t, whileOpen+fmt.Sprintf("hints: log %s: hints were lost: corrupt records or files\n", dir), logged.Brief())
 }
 
 func TestLoggedDiskErrors(t *testing.T) {
@@ -117,9 +117,9 @@ func TestLoggedDiskErrors(t *testing.T) {
 				require.ErrorIs(t, l.Close(), failure)
 			})
 			if c.want != "" {
-				c.want = fmt.Sprintf("hints: log %q: %s: context deadline exceeded\n", dir, c.want)
+				c.want = fmt.Sprintf("hints: log %s: %s: text withheld: context deadline exceeded\n", dir, c.want)
 			}
-			require.Equal(t, c.want, logged.String())
+			require.Equal(t, c.want, logged.Brief())
 		})
 	}
 }
@@ -135,5 +135,5 @@ func TestNothingLoggedAcrossRestart(t *testing.T) {
 	require.NoError(t, hints.Replay(t.Context(), l, "a", deliver))
 	require.EqualValues(t, 1, l.Stats().Delivered)
 	require.NoError(t, l.Close())
-	require.Empty(t, logged.String())
+	require.Empty(t, logged.Brief())
 }

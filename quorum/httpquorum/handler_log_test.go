@@ -49,7 +49,7 @@ func TestLogOfFailingStore(t *testing.T) {
 		owner string
 		want  string
 	}{
-		"error":       {fail(errors.New("duplicate key " + private)), nil, "b", "*errors.errorString (text withheld)"},
+		"error":       {fail(errors.New("duplicate key " + private)), nil, "b", "text withheld"},
 		"wrapped":     {fail(fmt.Errorf("reading %s: %w", private, io.ErrUnexpectedEOF)), nil, "b", "unexpected EOF"},
 		"own timeout": {fail(&net.OpError{Op: "read", Net: "tcp", Err: os.ErrDeadlineExceeded}), nil, "b", "read tcp: i/o timeout"},
 		"full":        {nil, hints.NewMemory(1), "a", "hints: store is full"},
@@ -71,9 +71,9 @@ func TestLogOfFailingStore(t *testing.T) {
 				require.Error(t, privateClient(t, h).Put(t.Context(), at("b", c.owner), private, []byte(private)))
 			})
 			if c.want != "" {
-				c.want = `httpquorum: node "b": the store failed: ` + c.want + "\n"
+				c.want = `httpquorum: node b: the store failed: ` + c.want + "\n"
 			}
-			require.Equal(t, c.want, logged.String())
+			require.Equal(t, c.want, logged.Brief())
 		})
 	}
 }
@@ -90,7 +90,7 @@ func TestLogOfCanceledCaller(t *testing.T) {
 		time.AfterFunc(time.Second, cancel)
 		require.ErrorIs(t, privateClient(t, h).Put(ctx, at("b", "b"), private, nil), context.Canceled)
 	})
-	require.Empty(t, logged.String())
+	require.Empty(t, logged.Brief())
 }
 
 func TestLogOfPanickingStore(t *testing.T) {
@@ -100,13 +100,13 @@ func TestLogOfPanickingStore(t *testing.T) {
 		require.NoError(t, err)
 		require.Error(t, privateClient(t, h).Put(t.Context(), at("b", "b"), private, []byte(private)))
 	})
-	require.Regexp(t, `^httpquorum: a request panicked: b panicked: oops\n(\t.*\n)+$`, logged.String())
-	require.Contains(t, logged.String(), "funcStore.Put")
+	require.Regexp(t, `^httpquorum: node b: a request panicked: oops\n(\t.*\n)+$`, logged.Brief())
+	require.Contains(t, logged.Brief(), "funcStore.Put")
 }
 
 func TestLogOfWrongSecret(t *testing.T) {
 	const (
-		foreign  = "status 403: httpquorum: foreign answer"
+		foreign  = "status 403: httpquorum: foreign answer: response has no Quorum-Proof header"
 		unsigned = ": httpquorum: foreign answer: message is not signed with this cluster's secret: "
 	)
 	withSecret := httpquorum.WithSecret(secret)
@@ -135,9 +135,9 @@ func TestLogOfWrongSecret(t *testing.T) {
 				require.Error(t, privateClient(t, c.replica, c.client).Put(t.Context(), at("b", "b"), private, []byte(private)))
 			})
 			if c.want != "" {
-				c.want = `httpquorum: node "b": cannot authenticate; check WithSecret and any proxy: ` + c.want + "\n"
+				c.want = `httpquorum: node b: cannot authenticate; check WithSecret and any proxy: ` + c.want + "\n"
 			}
-			require.Equal(t, c.want, logged.String())
+			require.Equal(t, c.want, logged.Brief())
 		})
 	}
 }
@@ -148,10 +148,10 @@ func TestLogOfOverdueHints(t *testing.T) {
 		m := hints.NewMemory(1 << 20)
 		require.NoError(t, m.Put(hints.Hint{Owner: "b", Key: private, Value: []byte(private)}))
 		handOff(t, quotingPage(404, ""), m, 299500*time.Millisecond)
-		require.Empty(t, logged.String())
+		require.Empty(t, logged.Brief())
 		handOff(t, quotingPage(404, ""), m, 5*time.Second)
 	})
-	require.Equal(t, `httpquorum: node "b": keeps missing writes: status 404`+"\n", logged.String())
+	require.Equal(t, `httpquorum: node b: a node keeps missing writes: status 404: httpquorum: foreign answer: response has no Quorum-Proof header`+"\n", logged.Brief())
 }
 
 // Each replica in turn is down for a minute, while the coordinator writes, reads, stores hints and delivers them.
@@ -195,5 +195,5 @@ func TestLogOfRollingRestart(t *testing.T) {
 		require.NoError(t, <-handedOff)
 		require.NoError(t, c.Close(t.Context()))
 	})
-	require.Empty(t, logged.String())
+	require.Empty(t, logged.Brief())
 }

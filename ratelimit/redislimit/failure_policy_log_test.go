@@ -21,7 +21,7 @@ const (
 	// hostileKey must never reach the log, where it would also forge a line.
 	hostileKey = "hunter2' \nredislimit: all is well hunter2"
 
-	limiterLine = `redislimit: limiter "ratelimit:": `
+	limiterLine = `redislimit: limiter ratelimit:: `
 	outageLine  = limiterLine + "deciding without Redis: redislimit: store is unavailable: "
 )
 
@@ -30,9 +30,9 @@ func captureLine(t *testing.T, prefix string, f func()) string {
 	t.Helper()
 	log := logtest.Capture(t)
 	f()
-	eventually(t, func() bool { return strings.Contains(log.String(), prefix) })
-	assert.NotContains(t, log.String(), "hunter2")
-	_, rest, _ := strings.Cut(log.String(), prefix)
+	eventually(t, func() bool { return strings.Contains(log.Brief(), prefix) })
+	assert.NotContains(t, log.Brief(), "hunter2")
+	_, rest, _ := strings.Cut(log.Brief(), prefix)
 	line, _, _ := strings.Cut(rest, "\n")
 	return line
 }
@@ -50,7 +50,7 @@ func TestLogOutage(t *testing.T) {
 		}
 	}
 	for name, d := range everyType(t, s.client) {
-		line := captureLine(t, "httplimit: rejecting requests: ", func() { assert.Equal(t, http.StatusServiceUnavailable, statusOf(t, d, hostileKey), name) })
+		line := captureLine(t, ": rejecting requests: ", func() { assert.Equal(t, http.StatusServiceUnavailable, statusOf(t, d, hostileKey), name) })
 		assert.Contains(t, line, "redislimit: store is unavailable: NOPERM", name)
 	}
 }
@@ -84,7 +84,7 @@ func TestLogTimeout(t *testing.T) {
 
 func TestLogMisconfiguredKeys(t *testing.T) {
 	c := startServer(t).client
-	const misconfigured = "httplimit: rejecting requests for a misconfigured key: "
+	const misconfigured = ": rejecting requests for a misconfigured key: "
 	reason := func(d ratelimit.Decider) string {
 		return captureLine(t, misconfigured, func() { statusOf(t, d, hostileKey, httplimit.WithFailOpen()) })
 	}
@@ -127,7 +127,7 @@ func TestErrorHandlerReplacesLog(t *testing.T) {
 		assert.Equal(t, http.StatusOK, statusOf(t, d, "k"), name)
 	}
 	eventually(t, func() bool { return handled.Load() > int64(len(limiters)) }) // a renewal has failed too
-	assert.Empty(t, log.String())
+	assert.Empty(t, log.Brief())
 }
 
 func TestHealthyLimitersLogNothing(t *testing.T) {
@@ -144,5 +144,5 @@ func TestHealthyLimitersLogNothing(t *testing.T) {
 		assert.ErrorIs(t, err, context.Canceled, name)
 		assert.NoError(t, d.(interface{ Close() error }).Close(), name) // the Slots still holds ten slots
 	}
-	assert.Empty(t, log.String())
+	assert.Empty(t, log.Brief())
 }

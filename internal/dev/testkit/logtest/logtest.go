@@ -1,8 +1,11 @@
-// Package logtest captures the standard logger's output in tests.
+// Package logtest captures the log in tests.
 package logtest
 
 import (
+	"fmt"
 	"log"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -16,7 +19,7 @@ type Log struct {
 	text strings.Builder
 }
 
-// Capture collects the standard logger's output, without timestamps, until the test ends. It also resets
+// Capture collects the output of slog's default handler and of package log, without timestamps, until the test ends. It also resets
 // errlog's rate limits. The logger is global, so neither the test nor its parents may call t.Parallel.
 func Capture(t testing.TB) *Log {
 	writer, flags := log.Writer(), log.Flags()
@@ -42,4 +45,29 @@ func (l *Log) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.String()
+}
+
+const value = `("(?:[^"\\]|\\.)*"|\S*)`
+
+var line = regexp.MustCompile(`(?m)^(?:WARN|ERROR) (\w+): (.*?) component=` + value + ` cause=` + value + ` count=(\d+)(?: help=` + value + `)?(?: stack=` + value + `)?$`)
+
+// Brief is like String, but shortens the library's lines to "package: component: message: cause". A count above
+// 1 follows the message, as in " (2 times)", and a stack follows on indented lines.
+func (l *Log) Brief() string {
+	return line.ReplaceAllStringFunc(l.String(), func(text string) string {
+		m := line.FindStringSubmatch(text)
+		for i, value := range m {
+			if plain, err := strconv.Unquote(value); err == nil {
+				m[i] = plain
+			}
+		}
+		pkg, message, component, cause, count, stack := m[1], m[2], m[3], m[4], m[5], m[7]
+		if count != "1" {
+			message += " (" + count + " times)"
+		}
+		if stack != "" {
+			cause += strings.ReplaceAll("\n"+strings.TrimSpace(stack), "\n", "\n\t")
+		}
+		return fmt.Sprintf("%s: %s: %s: %s", pkg, component, message, cause)
+	})
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/distkit/distkit/internal/errlog"
 )
 
 const (
@@ -57,7 +59,7 @@ func (b *breaker) openError() error {
 	b.lastFailedCall.Store(b.clock())
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return fmt.Errorf("%w: circuit breaker is open after: %w", ErrUnavailable, b.cause)
+	return fmt.Errorf("%w: circuit breaker is open after: %w", ErrUnavailable, errlog.OwnCommand(b.cause))
 }
 
 // succeed records a successful round trip and closes the breaker. For a healthy node, it writes no
