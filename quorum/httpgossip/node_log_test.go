@@ -39,7 +39,7 @@ func failWith(err error) func(*network) {
 
 func TestLogOfFailingSeed(t *testing.T) {
 	const (
-		who       = `httpgossip: node "b" calling "a": `
+		who       = `httpgossip: node b calling a: `
 		alone     = who + "started without reaching any seed: "
 		secrets   = who + "the nodes do not share a secret: "
 		cluster   = who + "the peer may have another cluster name: the peer rejected this node: "
@@ -94,14 +94,14 @@ func TestLogOfFailingSeed(t *testing.T) {
 					require.Equal(t, strings.HasPrefix(c.want, alone), err == nil, "Start returned %v", err)
 				})
 				if hasHandler {
-					require.Empty(t, logged.String())
+					require.Empty(t, logged.Brief())
 					continue
 				}
-				first, _, _ := strings.Cut(logged.String(), "\n")
+				first, _, _ := strings.Cut(logged.Brief(), "\n")
 				require.Equal(t, c.want, first)
-				require.LessOrEqual(t, strings.Count(logged.String(), "\n"), 2, "one line per ten seconds")
-				require.NotContains(t, logged.String(), "private")
-				require.NotContains(t, logged.String(), "forged")
+				require.LessOrEqual(t, strings.Count(logged.Brief(), "\n"), 2, "one line per ten seconds")
+				require.NotContains(t, logged.Brief(), "private")
+				require.NotContains(t, logged.Brief(), "forged")
 			}
 		})
 	}
@@ -117,7 +117,7 @@ func TestLogOfIsolatedStorageNode(t *testing.T) {
 		n.withLock(func() { n.cut = func(string, string) bool { return true } })
 		n.mustLaunch(b)
 	})
-	require.Equal(t, `httpgossip: node "b" calling "a": started without reaching any seed: context deadline exceeded`+"\n", logged.String())
+	require.Equal(t, `httpgossip: node b calling a: started without reaching any seed: context deadline exceeded`+"\n", logged.Brief())
 }
 
 func TestLogOfNameConflict(t *testing.T) {
@@ -131,7 +131,7 @@ func TestLogOfNameConflict(t *testing.T) {
 		n.join(clone, "clone", []string{"a"}) // has an error handler
 		time.Sleep(80 * time.Second)
 	})
-	require.Regexp(t, `^httpgossip: node "b": name conflict: httpgossip: another process at "http://clone/gossip" has used this node's name "b" for \d+s; give each process a unique name\n$`, logged.String())
+	require.Regexp(t, `^httpgossip: node b: name conflict: httpgossip: another process at "http://clone/gossip" has used this node's name "b" for \d+s; give each process a unique name\n$`, logged.Brief())
 }
 
 // A first start, a rolling restart in which each node is down for a minute, a canceled Start and a shutdown are all normal.
@@ -167,7 +167,7 @@ func TestLogOfHealthyCluster(t *testing.T) {
 			time.AfterFunc(5*time.Second, cancel)
 			require.ErrorIs(t, startNode(ctx, t, all[1].Node), context.Canceled)
 		})
-		require.Empty(t, logged.String())
+		require.Empty(t, logged.Brief())
 	}
 }
 
@@ -175,5 +175,55 @@ func TestLogOfHealthyCluster(t *testing.T) {
 func TestLogOfSeedThatIsThisNode(t *testing.T) {
 	logged := logtest.Capture(t)
 	simulate(t, func(t *testing.T, n *network) { n.mustLaunch(cache("a", []string{"down", "a/alias"}, withSecret)) })
+	require.Empty(t, logged.Brief())
+}
+
+// A node that coordinates no writes has no other line for a dead replica.
+func TestLogOfDeadMembers(t *testing.T) {
+	logged := logtest.Capture(t)
+	simulate(t, func(t *testing.T, n *network) {
+		n.mustLaunch(storage("a", httpgossip.WithoutStateFile()))
+		b, c := n.mustLaunch(storage("b", httpgossip.WithoutStateFile())), n.mustLaunch(storage("c", httpgossip.WithoutStateFile()))
+		time.Sleep(time.Minute)
+		b.kill()
+		c.kill()
+		refuse := func(*http.Request) (*http.Response, error) { return nil, errRefused }
+		n.withLock(func() { n.hosts["b"], n.hosts["c"] = refuse, refuse })
+		time.Sleep(5 * time.Minute)
+		require.Empty(t, logged.String())
+		time.Sleep(time.Minute)
+	})
+	for _, name := range []string{"b", "c"} {
+		require.Contains(t, logged.Brief(), fmt.Sprintf("httpgossip: node a calling %s at %[1]s: a storage member has been down for five minutes: %v\n", name, errRefused))
+	}
+}
+
+var errRefused = &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
+
+// Replaceable members come and go without notice.
+func TestLogOfDeadCacheNode(t *testing.T) {
+	logged := logtest.Capture(t)
+	simulate(t, func(t *testing.T, n *network) {
+		n.mustLaunch(cache("a", nil, withSecret))
+		n.mustLaunch(cache("b", []string{"a"}, withSecret)).kill()
+		time.Sleep(10 * time.Minute)
+	})
 	require.Empty(t, logged.String())
+}
+
+func TestStartDeadlineWithRefusingSeed(t *testing.T) {
+	simulate(t, func(t *testing.T, n *network) {
+		failWith(errRefused)(n)
+		table, err := gossip.New("b")
+		require.NoError(t, err)
+		node, err := httpgossip.New(table, urlOf("b"), []string{"http://user:private@a/?token=private"}, withSecret,
+			httpgossip.WithHTTPClient(&http.Client{Transport: link{n, "b"}}))
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		err = startNode(ctx, t, node)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.ErrorIs(t, err, syscall.ECONNREFUSED)
+		require.NotContains(t, err.Error(), "private")
+	})
 }
