@@ -71,6 +71,9 @@ func (r *replica) appendRows(ctx context.Context, reply, positions []byte) ([]by
 		} else if err != nil {
 			return nil, err
 		}
+		if len(reply) == header { // assume that the other rows are as large
+			reply = slices.Grow(reply, min(size*(len(positions)/8), maxMessage))
+		}
 		reply = appendField(appendField(reply, row.key), row.value)
 		if time.Now().After(halfway) {
 			break

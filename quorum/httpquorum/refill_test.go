@@ -361,19 +361,19 @@ func TestFiveSteps(t *testing.T) {
 				}
 				synctest.Sleep(time.Second)
 
-				c.ring, c.n = to.ring, to.n // step 3
+				c.n = to.n // step 3
+				c.setRing(to.ring)
 				c.requireReadable()
-				writeToBoth()
-				check()
-
-				c.setRing(to.ring) // step 4
 				for name := range c.nodes {
 					if to.n != 3 {
 						c.kill(name)
 						c.start(name)
 					}
 				}
-				c.writeAll(to.ring)
+				writeToBoth()
+				check()
+
+				c.writeAll(to.ring) // step 4
 				check()
 
 				kept := 0
