@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -188,7 +187,7 @@ func (p *puller) guard(f func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = errlog.Text("panic")
-			errlog.Print(p.source, "repair panicked", errlog.Text(fmt.Sprintf("%v\n%s", v, debug.Stack())))
+			errlog.Print(p.source, "repair panicked", errlog.Recovered(v))
 		}
 	}()
 	return f()

@@ -19,8 +19,8 @@ type Log struct {
 	text strings.Builder
 }
 
-// Capture collects the output of slog's default handler and of package log, without timestamps, until the test ends. It also resets
-// errlog's rate limits. The logger is global, so neither the test nor its parents may call t.Parallel.
+// Capture collects the output of slog's default handler and of package log, without timestamps, until the test ends.
+// It also resets errlog's throttles. The logger is global, so neither the test nor its parents may call t.Parallel.
 func Capture(t testing.TB) *Log {
 	writer, flags := log.Writer(), log.Flags()
 	t.Cleanup(func() {
