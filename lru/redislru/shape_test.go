@@ -376,6 +376,24 @@ func TestSameShapeKeepsOtherKeys(t *testing.T) {
 	})
 }
 
+// Once the old version has gone, one more write may report it. Later writes are ordinary.
+func TestEndOfRollout(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, startRedis(t).client(), false, withL2)
+	old := withMarshaledKey.start(s)
+	old.write(0)
+	old.stop()
+	p := withPageKey.start(s)
+	p.write(0)
+	p.verify("after the rollout")
+	epoch, reported := p.epoch(), s.reported.get()
+
+	p.write(1)
+	p.verify("after another write")
+	assert.Equal(t, epoch, p.epoch())
+	assert.Equal(t, reported, s.reported.get())
+}
+
 // Appends that share a batch must keep their own versions.
 func TestBatchOfDifferentShapes(t *testing.T) {
 	t.Parallel()

@@ -14,10 +14,12 @@ import (
 
 	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/lru/redislru"
+	"github.com/redis/go-redis/v9"
 )
 
 var redisCacheSettings = []setting{
 	parameter("constructor", "New", "NewGrouped", "NewShared"),
+	parameter("key", "string", "struct", "renamed"), // NewShared always has strings
 	parameter("capacity", 100, 1),
 	parameter("ttl", 20*time.Second, 500*time.Millisecond), // only for NewShared
 	option("WithTTL", redislru.WithTTL, 100*time.Millisecond, 3*time.Second),
@@ -73,52 +75,65 @@ func (m *redisCacheModel) start(c config) (process, error) {
 	client := m.server.newClient()
 	capacity := c.number("capacity")
 	opts := append(options[redislru.Option](redisCacheSettings, c), redislru.WithErrorHandler(m.checkError))
-	switch c.value("constructor") {
-	case "NewShared":
+	if c.value("constructor") == "NewShared" {
 		cache, err := redislru.NewShared[string, string](client, "cache", capacity, c.duration("ttl"), opts...)
 		return &sharedProcess{m, c, cache}, err
-	case "NewGrouped":
-		load := func(ctx context.Context, group, _ string) (string, error) { return m.database.load(ctx, group) }
-		cache, err := redislru.NewGrouped(client, "cache", capacity, load, opts...)
-		return &databaseProcess{m, c, onePageGroups{cache}}, err
-	default:
-		cache, err := redislru.New(client, "cache", capacity, lru.ReadOnly(m.database.load), opts...)
-		return &databaseProcess{m, c, cache}, err
 	}
+	p := &databaseProcess{redisCacheModel: m, config: c}
+	switch c.value("key") {
+	case "struct":
+		return p, openCache(p, client, opts, func(row string) slugKey { return slugKey{row} }, func(k slugKey) string { return k.Slug })
+	case "renamed":
+		return p, openCache(p, client, opts, func(row string) pathKey { return pathKey{row} }, func(k pathKey) string { return k.Path })
+	}
+	return p, openCache(p, client, opts, strings.Clone, strings.Clone)
 }
 
-// A databaseProcess caches the database with a Cache or a Grouped.
+type (
+	slugKey struct{ Slug string }
+	pathKey struct{ Path string }
+)
+
+// A databaseProcess caches the database with a Cache, or with a Grouped that has one group per row.
 type databaseProcess struct {
 	*redisCacheModel
 	config config
-	cache  interface {
-		Get(context.Context, string) (string, error)
-		UpdateStore(context.Context, string, func(context.Context) error) error
-		Close(context.Context) error
+	get    func(row string) (string, error)
+	update func(row string, f func(context.Context) error) error
+	close  func(context.Context) error
+}
+
+// openCache gives p a cache whose keys or groups have type K.
+func openCache[K comparable](p *databaseProcess, client redis.UniversalClient, opts []redislru.Option, keyOf func(row string) K, rowOf func(K) string) error {
+	capacity := p.config.number("capacity")
+	load := func(ctx context.Context, key K) (string, error) { return p.database.load(ctx, rowOf(key)) }
+	if p.config.value("constructor") == "NewGrouped" {
+		loadPage := func(ctx context.Context, group K, _ string) (string, error) { return load(ctx, group) }
+		g, err := redislru.NewGrouped(client, "cache", capacity, loadPage, opts...)
+		p.get = func(row string) (string, error) { return g.Get(ctx, keyOf(row), "page") }
+		p.update = func(row string, f func(context.Context) error) error { return g.UpdateStore(ctx, keyOf(row), f) }
+		p.close = g.Close
+		return err
 	}
-}
-
-// onePageGroups makes a Grouped look like a Cache, with one group per key.
-type onePageGroups struct {
-	*redislru.Grouped[string, string, string]
-}
-
-func (g onePageGroups) Get(ctx context.Context, key string) (string, error) {
-	return g.Grouped.Get(ctx, key, "page")
+	c, err := redislru.New(client, "cache", capacity, lru.ReadOnly(load), opts...)
+	p.get = func(row string) (string, error) { return c.Get(ctx, keyOf(row)) }
+	p.update = func(row string, f func(context.Context) error) error { return c.UpdateStore(ctx, keyOf(row), f) }
+	p.close = c.Close
+	return err
 }
 
 func (p *databaseProcess) step() {
 	key, value := p.drawRow()
 	switch p.rng.IntN(8) {
 	case 0:
-		p.checkError(p.cache.UpdateStore(ctx, key, func(context.Context) error {
+		p.checkError(p.update(key, func(context.Context) error {
 			p.database.write(key, version{value: pick(p.rng, absent, value, value), invalidated: true})
 			return nil
 		}))
 	case 1: // as if the writer crashed before it could invalidate the key
 		p.database.write(key, version{value: value})
 	default:
-		got, err := p.cache.Get(ctx, key)
+		got, err := p.get(key)
 		// Exception (redislru.WithCodec): a custom codec must reject another custom codec's data itself.
 		if !p.usedCodecs("raw", "json") {
 			p.checkRead(p.config, p.database, key, got, err)
@@ -127,7 +142,7 @@ func (p *databaseProcess) step() {
 	p.checkKeysExpire()
 }
 
-func (p *databaseProcess) stop() { p.checkError(p.cache.Close(ctx)) }
+func (p *databaseProcess) stop() { p.checkError(p.close(ctx)) }
 
 // A sharedProcess stores its values in Redis, without a database.
 type sharedProcess struct {
@@ -203,15 +218,22 @@ func (m *redisCacheModel) maxDelay(c config, v version, older string) time.Durat
 // checkError asserts that err is nil.
 //
 // Exception (redislru.WithCodec): another codec's value is reported as ErrCodec. It must then be
-// replaced, so the error may recur for a key only while deploys overlap.
+// replaced, so the error may recur for a key only while deploys overlap. A Shared cannot replace it,
+// and reports it for as long as WithStaleIfError hides it from callers.
+//
+// Exception (redislru.New): a process with another key type is reported, even just after it has stopped.
 func (m *redisCacheModel) checkError(err error) {
 	if err == nil {
 		return
 	}
+	otherCodec := errors.Is(err, redislru.ErrCodec) && len(m.deployed.distinct("WithCodec")) > 1
+	otherKeys := strings.Contains(err.Error(), "the same key type") && (len(m.deployed.distinct("key")) > 1 || slices.Contains(m.deployed.distinct("constructor"), "NewShared"))
 	_, repeated := m.reported.LoadOrStore(fmt.Sprint(m.oldest, m.newest(), err), true)
 	switch {
-	case !errors.Is(err, redislru.ErrCodec) || len(m.deployed.distinct("WithCodec")) == 1:
+	case !otherCodec && !otherKeys:
 		m.failf("unexpected error: %v", err)
+	case otherKeys:
+	case otherCodec && m.deployed[m.newest()].value("constructor") == "NewShared":
 	case repeated && !m.overlapping():
 		m.failf("lasting error: %v", err)
 	}
