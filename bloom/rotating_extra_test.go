@@ -2,6 +2,7 @@ package bloom_test
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -146,18 +147,29 @@ func TestRotatingRestartWithNewSettings(t *testing.T) {
 	}
 }
 
-// If the stored keys cannot be kept alongside the new settings, the keys take priority.
 func TestRotatingRestartWithStoredSettings(t *testing.T) {
 	secret := bloom.WithSecret(testkit.Secret([16]byte{1}))
-	tight := bloom.WithMaxBytes(uint64(windowed(2000, time.Hour).SizeBytes()))
 	for name, c := range map[string]struct{ saved, receiver *bloom.Rotating }{
-		"placeholder":    {windowed(1000, time.Hour, secret), windowed(1, time.Second, secret)},
-		"no window":      {windowed(1000, time.Hour, secret), must(bloom.NewRotating(5000, 0.01, secret))},
-		"size limit":     {windowed(1000, time.Hour), windowed(2000, time.Hour, tight)},
-		"lower capacity": {windowed(1000, time.Hour), windowed(500, time.Hour)},
+		"smallest receiver": {windowed(1000, time.Hour, secret), windowed(1, time.Hour, secret)},
+		"lower capacity":    {windowed(1000, time.Hour), windowed(500, time.Hour)},
 	} {
 		require.NoError(t, c.receiver.UnmarshalBinary(must(addRange(c.saved, midnight, 0, 100).MarshalBinary())), name)
 		assert.True(t, c.receiver.Equal(c.saved), name)
+	}
+}
+
+// Neither the stored settings nor the receiver's would be right, so decoding must fail and name the cause.
+func TestRotatingRestartWithConflictingSettings(t *testing.T) {
+	secret := bloom.WithSecret(testkit.Secret([16]byte{1}))
+	size := windowed(2000, time.Hour).SizeBytes()
+	for want, c := range map[string]struct{ saved, receiver *bloom.Rotating }{
+		"stored window is 24h0m0s, but the receiver was created with 1h0m0s": {windowed(1000, 24*time.Hour, secret), windowed(1, time.Hour, secret)},
+		"stored window is 1h0m0s, but the receiver was created with 0s":      {windowed(1000, time.Hour, secret), must(bloom.NewRotating(5000, 0.01, secret))},
+		fmt.Sprintf("WithMaxBytes is %d, which leaves no room", size):        {windowed(1000, time.Hour), windowed(2000, time.Hour, bloom.WithMaxBytes(uint64(size)))},
+	} {
+		err := c.receiver.UnmarshalBinary(must(addRange(c.saved, midnight, 0, 100).MarshalBinary()))
+		assert.ErrorIs(t, err, bloom.ErrIncompatible)
+		assert.ErrorContains(t, err, want)
 	}
 }
 

@@ -125,10 +125,14 @@ func bloomSubjects() []subject {
 				old := withKeyPerMinute(must(bloom.NewRotating(40, 0.01, bloom.WithWindow(time.Hour), withSecret)))
 				f := must(bloom.NewRotating(80, 0.01, bloom.WithWindow(2*time.Hour), withSecret))
 				return must(f, f.UnmarshalBinary(must(old.MarshalBinary())))
-			}, func() *bloom.Rotating { return must(bloom.NewRotating(1, 0.5, withSecret)) }, queryRotating),
+			}, func() *bloom.Rotating {
+				return must(bloom.NewRotating(1, 0.5, withSecret, bloom.WithWindow(2*time.Hour), bloom.WithPanes(2)))
+			}, queryRotating),
 			value("bloom/rotating-secret", func() *bloom.Rotating {
 				return withKeyPerMinute(must(bloom.NewRotating(40, 0.01, bloom.WithWindow(time.Hour), withSecret, noOverflow)))
-			}, func() *bloom.Rotating { return must(bloom.NewRotating(1, 0.5, withSecret, noOverflow)) }, queryRotating),
+			}, func() *bloom.Rotating {
+				return must(bloom.NewRotating(1, 0.5, withSecret, noOverflow, bloom.WithWindow(time.Hour), bloom.WithPanes(2)))
+			}, queryRotating),
 		),
 		encodings(
 			value("bloom/static", func() *bloom.Static {

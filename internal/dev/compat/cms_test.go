@@ -63,7 +63,7 @@ func cmsSubjects() []subject {
 			}, zero, queryTopK),
 			value("cms/topk-secret", func() *cms.TopK {
 				return withCounts(must(cms.NewTopK(5, cms.WithCounters(32), withSecret)))
-			}, func() *cms.TopK { return must(cms.NewTopK(1, withSecret)) }, queryTopK),
+			}, func() *cms.TopK { return must(cms.NewTopK(1, cms.WithCounters(1), withSecret)) }, queryTopK),
 		),
 		encodings(
 			value("cms/trending", func() *cms.Trending {
@@ -74,7 +74,7 @@ func cmsSubjects() []subject {
 			}, zero, queryTrending),
 			value("cms/trending-secret", func() *cms.Trending {
 				return withTrend(must(cms.NewTrending(5, time.Minute, cms.WithCounters(32), withSecret)))
-			}, func() *cms.Trending { return must(cms.NewTrending(1, time.Hour, withSecret)) }, queryTrending),
+			}, func() *cms.Trending { return must(cms.NewTrending(1, time.Minute, cms.WithCounters(1), withSecret)) }, queryTrending),
 		),
 		encodings(
 			value("cms/window", func() *cms.Window {
@@ -90,7 +90,7 @@ func cmsSubjects() []subject {
 			}, zero, queryWindow),
 			value("cms/window-secret", func() *cms.Window {
 				return withWindowCounts(must(cms.NewWindow(0.2, 0.2, 2*time.Hour, withSecret)))
-			}, func() *cms.Window { return must(cms.NewWindow(0.5, 0.5, time.Hour, withSecret)) }, queryWindow),
+			}, func() *cms.Window { return must(cms.NewWindow(0.5, 0.5, 2*time.Hour, withSecret)) }, queryWindow),
 		),
 	)
 }

@@ -84,7 +84,7 @@ func hllSubjects() []subject {
 			}, zero, queryDistinctWindow),
 			value("hll/window-secret", func() *hll.Window {
 				return withHourlyKeys(must(hll.NewWindow(6, 4*time.Hour, withSecret)))
-			}, func() *hll.Window { return must(hll.NewWindow(4, time.Hour, withSecret)) }, queryDistinctWindow),
+			}, func() *hll.Window { return must(hll.NewWindow(4, 4*time.Hour, hll.WithPanes(2), withSecret)) }, queryDistinctWindow),
 		),
 	)
 }

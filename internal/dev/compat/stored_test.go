@@ -65,7 +65,13 @@ func (s stored[T]) encoded() subject {
 
 			// A program that restarts decodes into a value that it created with the same arguments.
 			if v, ok := any(s.make()).(encoding.BinaryUnmarshaler); ok {
-				require.NoError(t, v.UnmarshalBinary(encoded), "decoding into a value with the same arguments")
+				err := v.UnmarshalBinary(encoded)
+				// The first release's panes were smaller, and this subject's limit has no room for both filters.
+				if s.name == "bloom/rotating-secret" && err != nil {
+					require.ErrorContains(t, err, "WithMaxBytes is 200, which leaves no room")
+					return
+				}
+				require.NoError(t, err, "decoding into a value with the same arguments")
 			}
 		},
 	}

@@ -25,7 +25,9 @@ func topKWindowSubjects() []subject {
 		}, zero, queryTopKWindow),
 		value("cms/topk-window-secret", func() *cms.TopKWindow {
 			return withPaneCounts(must(cms.NewTopKWindow(5, 2*time.Hour, cms.WithCounters(8), withSecret)))
-		}, func() *cms.TopKWindow { return must(cms.NewTopKWindow(1, time.Hour, withSecret)) }, queryTopKWindow),
+		}, func() *cms.TopKWindow {
+			return must(cms.NewTopKWindow(1, 2*time.Hour, cms.WithCounters(1), cms.WithPanes(2), withSecret))
+		}, queryTopKWindow),
 	)
 }
 
