@@ -223,3 +223,31 @@ func TestWriteBehindWithLockTimeout(t *testing.T) {
 		assert.Less(t, saved, int64(rows-lockedRows), "%s alone does not protect saves", setup)
 	}
 }
+
+// Close must find the rows that the store rejects, however many batches they spoil, and save all the others.
+func TestCloseWithRejectedRows(t *testing.T) {
+	const rows = 2000
+	for _, maxSaves := range []int{0, 2} {
+		for _, every := range []int{rows, 100, 20} {
+			for _, writeTime := range []time.Duration{0, 8 * time.Second} {
+				synctest.Test(t, func(t *testing.T) {
+					s := newFakeStore(t, nil)
+					s.beforeCall = func(_ context.Context, _ string, key int) error {
+						if key%every == 0 {
+							time.Sleep(5 * time.Millisecond)
+							return errors.New("violates a check constraint")
+						}
+						return nil
+					}
+					c := newBacked(t, 10*rows, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind, MaxSaves: maxSaves, OnError: func(int, error) {}})
+					for key := range rows {
+						require.NoError(t, c.Set(t.Context(), key, 1))
+						time.Sleep(writeTime / rows)
+					}
+					require.Error(t, c.Close(timeoutCtx(t, 10*time.Second)))
+					assert.EqualValues(t, rows/every, c.Stats().Dirty, "MaxSaves %d, writes over %v", maxSaves, writeTime)
+				})
+			}
+		}
+	}
+}
