@@ -212,7 +212,7 @@ var storeUses = map[string]storeUse{
 
 // run returns a closed cache that has been used for eight keys.
 func (u storeUse) run(t *testing.T, s *trackedStore) *lru.Backed[string, string] {
-	c := must(lru.NewBacked[string, string](100, s, u.backing))
+	c := must(lru.NewBacked[string, string](100, s, u.backing, lru.WithTTL(5*time.Minute)))
 	var calls sync.WaitGroup
 	for i := range 8 {
 		calls.Go(func() { assert.NoError(t, u.call(c, s, strconv.Itoa(i))) })

@@ -177,7 +177,11 @@ func (s fakeBatchStore) LoadAll(ctx context.Context, keys []int) (map[int]int, e
 	return m, nil
 }
 
+// newBacked returns a cache for s. With RefreshAhead, its values do not expire unless opts say so.
 func newBacked(t testing.TB, capacity int, s lru.Store[int, int], b lru.Backing[int], opts ...lru.Option) *lru.Backed[int, int] {
+	if b.RefreshAhead > 0 {
+		opts = append([]lru.Option{lru.WithTTL(0)}, opts...)
+	}
 	c, err := lru.NewBacked(capacity, s, b, opts...)
 	require.NoError(t, err)
 	return c

@@ -87,7 +87,7 @@ func (p *cacheSnapshotProcess) defaultTTL() time.Duration {
 	switch {
 	case computed > 0:
 		return min(computed, cmp.Or(ttl, computed))
-	case ttl == 0 && p.config.value("constructor") == "NewBacked" && p.config.duration("RefreshAhead") == 0:
+	case ttl == 0 && p.config.value("constructor") == "NewBacked":
 		return 5 * time.Minute
 	}
 	return ttl
