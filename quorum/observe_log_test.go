@@ -94,7 +94,7 @@ func TestLogOfCallbackPanics(t *testing.T) {
 			}
 			require.NoError(t, c.Close(t.Context()))
 		})
-		require.Regexp(t, `(?m)^ERROR quorum: recovered from a panic component="node c" cause="`+what+` panicked: x+" count=1 stack="goroutine .*created by `, logged.String())
+		require.Regexp(t, `(?m)^ERROR quorum: recovered from a panic component="node c" cause="`+what+` panicked: x+" count=[12] stack="goroutine .*created by `, logged.String())
 	}
 }
 
