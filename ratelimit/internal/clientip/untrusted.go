@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -32,17 +33,15 @@ func (c *ProxyCheck) Rejected(pkg, keyFunc string, peer netip.Addr, key string, 
 	if peer.Is6() { // the key is a prefix of any length, such as "fd00:1::" or "::"
 		text = text[:max(2, bytes.IndexByte(text, ':'))]
 	}
-	if !strings.Contains(key, string(text)) {
+	sent := func(h [2]string) bool { return len(values(h[0])) > 0 }
+	if !strings.Contains(key, string(text)) || !slices.ContainsFunc(forwardingHeaders[:], sent) {
 		return
 	}
 	changed := map[string][]string{}
 	for _, h := range forwardingHeaders {
-		if len(values(h[0])) > 0 {
+		if sent(h) {
 			changed[h[0]] = []string{h[1]}
 		}
-	}
-	if len(changed) == 0 {
-		return
 	}
 	if other, err := keyWith(changed); err == nil && other == key && !c.logged.Swap(true) {
 		errlog.Print(fmt.Sprint(pkg, ": peer ", peer), "all clients behind a proxy share one limit", errlog.Text("the key ignores this peer's forwarding header; "+
