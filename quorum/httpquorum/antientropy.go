@@ -22,6 +22,9 @@ import (
 // Index lists a [Store]'s rows, including tombstones, for [WithAntiEntropy]. Build the tree from all the
 // rows before calling [NewHandler]. In Store.Put, call [merkle.Tree.PutString] once the row is durable and
 // before returning, in the order in which the key's writes took effect.
+//
+// Keys with the same position are repaired as one row, so give the ring and the tree a secret if untrusted
+// clients choose the keys.
 type Index interface {
 	// Snapshot returns a [merkle.Tree.Snapshot] with an entry for each row. Take it under the lock that
 	// guards the tree. If the ring has a secret, the tree needs the same one.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -98,7 +97,7 @@ func (p *puller) copyRows(ctx context.Context, peer string, positions []uint64) 
 	for len(positions) > 0 {
 		batch := positions[:min(len(positions), maxRows)]
 		reply, err := p.post(ctx, peer, opRows, encodePositions(batch))
-		if errors.Is(err, httpcall.ErrTooLarge) { // only a reply with a single row can be
+		if errors.Is(err, httpcall.ErrTooLarge) { // only a reply with a single row exceeds maxMessage
 			positions, skipped = positions[1:], errRowTooLarge
 			continue
 		} else if err != nil {
@@ -163,12 +162,13 @@ func (p *puller) post(ctx context.Context, peer, op string, request []byte) ([]b
 	ctx, cancel := context.WithTimeout(ctx, p.client.timeout)
 	defer cancel()
 	reply, err := p.client.call(ctx, http.MethodPost, quorum.Target{Node: peer, Owner: peer}, op, request)
-	if status, ok := errors.AsType[*StatusError](err); ok {
-		// An older release ignores the body, so it finds the checksum wrong.
-		if !errors.Is(err, ErrForeignAnswer) && (status.Code == http.StatusBadRequest || status.Code == http.StatusMisdirectedRequest) {
+	if status, ok := errors.AsType[*StatusError](err); ok && !errors.Is(err, ErrForeignAnswer) {
+		switch status.Code {
+		case http.StatusBadRequest, http.StatusMisdirectedRequest: // an older release omits the body from its checksum
 			return nil, errNoAntiEntropy
+		case http.StatusInternalServerError:
+			return nil, errlog.Text("status 500; its own log has the cause")
 		}
-		return nil, errlog.Text(fmt.Sprintf("status %d; see the peer's log", status.Code))
 	}
 	switch {
 	case err != nil:
