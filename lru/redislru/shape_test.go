@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/internal/dev/testkit/logtest"
@@ -348,6 +350,38 @@ func TestRandomKeyChanges(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Other readers keep loads and leases of every version in flight during the writes.
+func TestKeyChangesUnderLoad(t *testing.T) {
+	t.Parallel()
+	forEachCacheKind(t, startRedis(t).client(), "three versions", func(s *site) {
+		processes := []*siteProcess{withPageKey.start(s), withRenamedKey.start(s), withMarshaledKey.start(s), withMarshaledKey.start(s)}
+		s.db.afterLoad(func() error {
+			time.Sleep(rand.N(time.Millisecond))
+			return nil
+		})
+		ctx, stop := context.WithCancel(s.t.Context())
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		defer stop()
+		for _, p := range processes {
+			readers.Go(func() {
+				for sleep(ctx, 200*time.Microsecond, nil) {
+					_, err := p.get(rand.Int32N(sitePages))
+					assert.NoError(s.t, err)
+				}
+			})
+		}
+		for range 10 {
+			for range 3 {
+				processes[rand.IntN(len(processes))].write(rand.Int32N(sitePages))
+			}
+			for _, p := range processes {
+				p.verify("after the writes")
+			}
+		}
+	})
 }
 
 // While every process has the same shape, a write invalidates one key, and nothing is reported.
