@@ -44,7 +44,7 @@ func TestLogMessagesAreDocumented(t *testing.T) {
 	page, err := fs.ReadFile(tree, "docs/metrics.md")
 	require.NoError(t, err)
 	documented := map[string]bool{}
-	for _, row := range regexp.MustCompile("(?m)^\\|.*").FindAllString(string(page), -1) {
+	for _, row := range regexp.MustCompile(`(?m)^\|.*`).FindAllString(string(page), -1) {
 		for _, m := range regexp.MustCompile("`(\\w+: [^`]+)`").FindAllStringSubmatch(row, -1) {
 			documented[m[1]] = true
 		}

@@ -13,8 +13,11 @@ import (
 
 // forwardingHeaders lists the headers in which proxies pass a client's address, each with a value that no client has.
 var forwardingHeaders = [...][2]string{
-	{"X-Forwarded-For", "192.0.2.0"}, {"Forwarded", "for=192.0.2.0"}, {"X-Real-Ip", "192.0.2.0"},
-	{"Cf-Connecting-Ip", "192.0.2.0"}, {"True-Client-Ip", "192.0.2.0"},
+	{"X-Forwarded-For", "192.0.2.0"},
+	{"Forwarded", "for=192.0.2.0"},
+	{"X-Real-Ip", "192.0.2.0"},
+	{"Cf-Connecting-Ip", "192.0.2.0"},
+	{"True-Client-Ip", "192.0.2.0"},
 }
 
 // A ProxyCheck logs, once, that a limiter gives one key to all the clients behind a proxy.
