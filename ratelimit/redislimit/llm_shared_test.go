@@ -105,7 +105,7 @@ func TestLLMDailyJob(t *testing.T) {
 					assert.Less(t, result.Took, 10*time.Minute)
 				}
 			})
-			assert.Empty(t, logs.String())
+			assert.NotContains(t, logs.String(), "redislimit: ") // llmlimit logs a spent day
 		})
 	}
 }
