@@ -246,8 +246,29 @@ func TestCloseWithRejectedRows(t *testing.T) {
 					}
 					require.Error(t, c.Close(timeoutCtx(t, 10*time.Second)))
 					assert.EqualValues(t, rows/every, c.Stats().Dirty, "MaxSaves %d, writes over %v", maxSaves, writeTime)
+					time.Sleep(time.Second) // for a save that Close interrupted
 				})
 			}
 		}
 	}
+}
+
+// While a shard is down, its rows look like bad ones. Close must still save them in full batches.
+func TestCloseAfterShardOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, recovered := newFakeStore(t, nil), time.Now().Add(20*time.Second)
+		s.latency = 20 * time.Millisecond
+		s.beforeCall = func(_ context.Context, _ string, key int) error {
+			if key%2 == 0 && time.Now().Before(recovered) {
+				return errDown
+			}
+			return nil
+		}
+		c := newBacked(t, 100_000, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind, MaxSaves: 2, OnError: func(int, error) {}})
+		for key := range 4000 {
+			require.NoError(t, c.Set(t.Context(), key, 1))
+			time.Sleep(5 * time.Millisecond)
+		}
+		assert.NoError(t, c.Close(timeoutCtx(t, time.Second)))
+	})
 }
