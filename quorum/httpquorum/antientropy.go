@@ -14,14 +14,15 @@ import (
 	"github.com/distkit/distkit/internal/errlog"
 	"github.com/distkit/distkit/internal/sleep"
 	"github.com/distkit/distkit/merkle"
-	"github.com/distkit/distkit/quorum/internal/health"
 	"github.com/distkit/distkit/quorum/internal/syncdir"
 	"github.com/distkit/distkit/ring"
 )
 
-// Index lists a [Store]'s rows, including tombstones, for [WithAntiEntropy]. Build the tree from all the
-// rows before calling [NewHandler]. In Store.Put, call [merkle.Tree.PutString] once the row is durable and
-// before returning, in the order in which the key's writes took effect.
+// Index lists a [Store]'s rows, including tombstones, for [WithAntiEntropy].
+//
+// Build the tree from all the rows before calling [NewHandler]. In Store.Put, once the row is durable and before
+// returning, call [merkle.Tree.PutString] with the value that the store now holds, or with a version that identifies
+// it. Update a key's entry in the order in which its writes took effect, and delete it when you purge the row.
 //
 // Keys with the same position are repaired as one row, so give the ring and the tree a secret if untrusted
 // clients choose the keys.
@@ -34,18 +35,18 @@ type Index interface {
 	Key(ctx context.Context, position uint64) (key string, ok bool, err error)
 }
 
-// WithAntiEntropy lets a [Handler] repair its replica, and keeps an empty replica from answering reads.
-// Pass it on every node, and run [AntiEntropy]. A key's owners must be the first n nodes, at least 2, that
-// r's AppendOwnersString returns.
+// WithAntiEntropy lets a [Handler] repair its replica, and keeps an empty replica from answering reads. While
+// the marker file at path exists, the node accepts writes, but responds to a read with status 503 until it has
+// copied the key from the other owners. NewHandler creates the marker if index is empty.
 //
-// path names the marker, an empty file in a durable directory, such as the store's. NewHandler creates it
-// if index is empty, so call NewHandler before the store accepts any row. While the marker exists, the node
-// accepts writes, but responds to a read with status 503 until it has copied the key from the other owners.
-// Create the marker yourself before starting a node from a backup, and delete it if you have copied the
-// node's rows by other means.
+// Pass this option on every node, run [AntiEntropy], and call NewHandler before the store accepts any row. A key's
+// owners must be the first n nodes, at least 2, that r's AppendOwnersString returns. Put path in a durable
+// directory, such as the store's. Create an empty file there before starting a node from a backup, and delete it
+// if you have copied the node's rows by other means.
 //
-// With R + W > N, W >= 2 and no sloppy quorum, you can then add nodes, or replace one disk at a time and
-// wait for [Handler.Settled]. For the guarantee and its limits, see
+// With R + W > N, W >= 2 and no sloppy quorum, you can then add empty nodes, or replace one disk whenever
+// [Handler.Settled] is true on every node. Some ring options, such as [ring.WithTolerance], rule out adding nodes
+// this way. For the guarantee and its limits, see
 // https://github.com/distkit/distkit/blob/main/docs/quorum.md#repair-replicas.
 func WithAntiEntropy(index Index, r *ring.Live, n int, path string) Option {
 	return func(cfg *config) {
@@ -68,8 +69,10 @@ func (h *Handler) Settled() bool { return h.repairer == nil || h.repairer.settle
 // keys with it, and passes them to Store.Put, up to eight at a time. It does so at its start and at each ring
 // change, again 30 seconds after either, and at each interval, for which a minute suits most stores.
 //
+// Give c a [WithMaxValue] that fits every row, or h cannot settle.
+//
 // It retries failures with backoff, and logs them after ten seconds if h has not settled, or else after five
-// minutes. It skips and logs a row that Put rejects as permanent. Give c a [WithMaxValue] that fits every row.
+// minutes. It skips and logs a row that Put rejects as permanent.
 //
 // AntiEntropy returns nil once ctx is done and its calls have returned. It returns an error immediately if h
 // lacks [WithAntiEntropy] or every is not positive.
@@ -85,7 +88,6 @@ func AntiEntropy(ctx context.Context, c *Client, h *Handler, every time.Duration
 	r := h.repairer.(*replica)
 	for ctx.Err() == nil {
 		p := &puller{replica: r, epoch: r.current(), client: c, every: every, turn: make(chan struct{}, 1)}
-		p.final = time.Now().Add(settleTime)
 		p.run(ctx)
 	}
 	return nil
@@ -97,8 +99,10 @@ const (
 	maxBackoff = 30 * time.Second
 )
 
-// run pulls from the members until the epoch ends, and removes the marker when the refill is complete.
+// run pulls from the members until the epoch ends or the pulls must widen. It removes the marker when the refill
+// is complete.
 func (p *puller) run(ctx context.Context) {
+	p.final, p.wide = time.Now().Add(settleTime), p.mustWiden.Load()
 	var followers sync.WaitGroup
 	defer followers.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -107,7 +111,7 @@ func (p *puller) run(ctx context.Context) {
 	for _, peer := range p.peers {
 		followers.Go(func() { p.follow(ctx, peer) })
 	}
-	for sleep.For(ctx, pollInterval) && p.current() == p.epoch {
+	for sleep.For(ctx, pollInterval) && p.current() == p.epoch && p.wide == p.mustWiden.Load() {
 		if p.marked && p.ringErr == nil && p.hasPulled(p.peers, p.final) {
 			if err := cmp.Or(os.Remove(p.path), syncdir.Sync(filepath.Dir(p.path))); err != nil && !errors.Is(err, os.ErrNotExist) {
 				p.logStuck(because("cannot remove the marker", err))
@@ -119,36 +123,41 @@ func (p *puller) run(ctx context.Context) {
 // follow pulls from one peer on its own schedule, so that a peer that hangs or fails delays no other.
 func (p *puller) follow(ctx context.Context, peer string) {
 	ranges := slices.Collect(p.ring.SharedRanges(p.self, peer, p.n))
-	widened := p.wide.Done() // nil once ranges holds all of this node's ranges
-	var failingSince time.Time
-	for ctx.Err() == nil {
-		if widened != nil && p.isWide() {
-			ranges, widened = slices.Collect(p.ring.Ranges(p.self, p.n)), nil
-		}
+	if p.wide {
+		ranges = slices.Collect(p.ring.Ranges(p.self, p.n))
+	}
+	var next, failingSince time.Time
+	for sleep.For(ctx, time.Until(next)) {
 		began := time.Now()
-		next := began.Add(p.every)
+		next = began.Add(p.every)
 		if began.Before(p.final) && p.final.Before(next) {
 			next = p.final
 		}
 		if err := p.guard(func() error { return p.pull(ctx, peer, ranges) }); err == nil {
 			failingSince = time.Time{}
-			p.pulls.Store(peer, completePull{began: began, wide: widened == nil})
+			p.pulls.Store(peer, completePull{began: began, wide: p.wide})
 		} else if ctx.Err() == nil {
 			failingSince = cmp.Or(failingSince, time.Now().Add(-min(time.Since(began), p.client.timeout))) // the failed call's start
-			failing, err := time.Since(failingSince), because(fmt.Sprintf("pulling from %.100q", peer), err)
-			if p.marked && failing >= stuckTime {
-				p.logStuck(err)
-			} else if failing >= health.RestartTime {
-				errlog.Print(p.source, "repair keeps failing", err)
+			if time.Since(failingSince) >= p.patience {
+				p.logFailure(peer, err)
 			}
-			next = time.Now().Add(min(max(failing/10, pollInterval), maxBackoff, p.every))
-		}
-		select {
-		case <-time.After(max(time.Until(next), 1)):
-		case <-widened:
-		case <-ctx.Done():
+			next = time.Now().Add(min(max(time.Since(failingSince)/10, pollInterval), maxBackoff, p.every))
 		}
 	}
+}
+
+// logFailure logs why pulls from peer have made no progress.
+func (p *puller) logFailure(peer string, err error) {
+	if err = because(fmt.Sprintf("pulling from %.100q", peer), err); p.marked {
+		p.logStuck(err)
+	} else {
+		errlog.Print(p.source, "repair keeps failing", err)
+	}
+}
+
+// watch logs a call to this node's store unless the timer is stopped in time, since a call that hangs fails no pull.
+func (p *puller) watch(peer, call string) *time.Timer {
+	return time.AfterFunc(p.patience, func() { p.logFailure(peer, errlog.Text("this node's "+call+" has not returned")) })
 }
 
 // because adds context to err in a form that the log prints.

@@ -35,9 +35,9 @@ type disk struct {
 	keys   map[uint64]string
 	tree   *merkle.Tree
 
-	gets, puts       atomic.Int64
-	onGet, onPut     atomic.Pointer[func(ctx context.Context, key string) error] // run first, and can fail the call
-	panicsInSnapshot atomic.Bool
+	gets, puts   atomic.Int64
+	onGet, onPut atomic.Pointer[func(ctx context.Context, key string) error] // run first, and can fail the call
+	onSnapshot   atomic.Pointer[func()]
 }
 
 func newDisk(opts ...merkle.TreeOption) *disk {
@@ -50,6 +50,7 @@ func newDisk(opts ...merkle.TreeOption) *disk {
 
 func (d *disk) beforeGet(f func(ctx context.Context, key string) error) { d.onGet.Store(&f) }
 func (d *disk) beforePut(f func(ctx context.Context, key string) error) { d.onPut.Store(&f) }
+func (d *disk) beforeSnapshot(f func())                                 { d.onSnapshot.Store(&f) }
 
 func (d *disk) Get(ctx context.Context, key string) ([]byte, error) {
 	d.gets.Add(1)
@@ -73,8 +74,8 @@ func (d *disk) Put(ctx context.Context, key string, value []byte) error {
 }
 
 func (d *disk) Snapshot() *merkle.Tree {
-	if d.panicsInSnapshot.Load() {
-		panic("no tree")
+	if f := d.onSnapshot.Load(); f != nil {
+		(*f)()
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -308,6 +309,28 @@ func (c *storeCluster) write(r *ring.Ring, n, i int) {
 		require.NoError(c.t, c.client.Put(c.t.Context(), at(owner, owner), key, []byte(value)))
 	}
 	c.acked[key] = value
+}
+
+// deleteUnowned runs step 5 of docs/ring.md on a node, and returns the number of rows that it deleted.
+func (c *storeCluster) deleteUnowned(name string) (n int) {
+	owned := slices.Collect(c.ring.Ranges(name, c.n))
+	for key := range c.nodes[name].disk.rows() {
+		if !slices.ContainsFunc(owned, func(r ring.Range) bool { return r.Contains(c.ring.HashString(key)) }) {
+			c.nodes[name].disk.purge(key)
+			n++
+		}
+	}
+	return n
+}
+
+// purgeAll deletes every key from its owners, as if it were a tombstone.
+func (c *storeCluster) purgeAll() {
+	for key := range c.acked {
+		for _, owner := range c.ring.AppendOwnersString(nil, key, c.n) {
+			c.nodes[owner].disk.purge(key)
+		}
+		c.acked[key] = ""
+	}
 }
 
 // read reads every key from each of its owners. It returns the number of keys for which some read quorum

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distkit/distkit/internal/codec"
 	"github.com/distkit/distkit/internal/errlog"
 	"github.com/distkit/distkit/internal/sleep"
 	"github.com/distkit/distkit/merkle"
@@ -24,8 +25,7 @@ const (
 
 	errNoAntiEntropy = errlog.Text("it lacks WithAntiEntropy, or runs an older release")
 	errRowTooLarge   = errlog.Text("a row exceeds the client's WithMaxValue")
-	errRowNotIndexed = errlog.Text("its tree has an entry for which Index.Key finds no row")
-	errHashMismatch  = errlog.Text("the tree hashes keys differently from the ring; fill it with PutString, and pass the same WithSecret to both")
+	errRowNotIndexed = errlog.Text("its Index.Key finds no key for an entry in its tree, or one that the ring hashes differently")
 )
 
 // A puller copies rows from the other members during one epoch.
@@ -35,6 +35,7 @@ type puller struct {
 	client *Client
 	every  time.Duration
 	final  time.Time // pulls that begin at or after this time can end the refill
+	wide   bool      // pulls cover all of this node's ranges, and not only those shared with the peer
 
 	turn            chan struct{} // held while pulling from a peer, and guards the next field
 	putFailingSince time.Time     // zero unless the last batch had a failed Put
@@ -65,7 +66,7 @@ func (p *puller) pull(ctx context.Context, peer string, ranges []ring.Range) err
 // returns those that it has found even with an error. A probe gives up if it would need a second round trip.
 func (p *puller) compare(ctx context.Context, peer string, ranges []ring.Range, probe bool) (positions []uint64, done bool, err error) {
 	for chunk := range slices.Chunk(ranges, maxRanges) {
-		session, err := p.index.Snapshot().Initiate(merkle.WithRanges(chunk...), merkle.WithMaxMessage(maxComparison))
+		session, err := p.snapshot(peer).Initiate(merkle.WithRanges(chunk...), merkle.WithMaxMessage(maxComparison))
 		if err != nil {
 			return positions, false, comparisonError(err)
 		}
@@ -91,12 +92,17 @@ func (p *puller) compare(ctx context.Context, peer string, ranges []ring.Range, 
 	return positions, true, nil
 }
 
+func (p *puller) snapshot(peer string) *merkle.Tree {
+	defer p.watch(peer, "Index.Snapshot").Stop()
+	return p.index.Snapshot()
+}
+
 // copyRows stores peer's rows at positions. It continues after a row that is too large or badly indexed,
 // but then returns an error. If the row was merely deleted, the next pull does not ask for it.
 func (p *puller) copyRows(ctx context.Context, peer string, positions []uint64) (skipped error) {
 	for len(positions) > 0 {
 		batch := positions[:min(len(positions), maxRows)]
-		reply, err := p.post(ctx, peer, opRows, encodePositions(batch))
+		reply, err := p.post(ctx, peer, opRows, codec.AppendWords(nil, batch))
 		if errors.Is(err, httpcall.ErrTooLarge) { // only a reply with a single row exceeds maxMessage
 			positions, skipped = positions[1:], errRowTooLarge
 			continue
@@ -108,13 +114,11 @@ func (p *puller) copyRows(ctx context.Context, peer string, positions []uint64) 
 			return err
 		}
 		for i, row := range rows {
-			if row.key == nil {
-				skipped = errRowNotIndexed
-			} else if p.ring.Hash(row.key) != batch[i] {
-				rows[i].value, skipped = nil, errHashMismatch
+			if row.key == nil || p.ring.Hash(row.key) != batch[i] {
+				rows[i].value, skipped = nil, errRowNotIndexed
 			}
 		}
-		if err := p.putAll(ctx, rows); err != nil {
+		if err := p.putAll(ctx, peer, rows); err != nil {
 			// Keep the turn while backing off, because the other peers' rows would fail too.
 			p.putFailingSince = cmp.Or(p.putFailingSince, time.Now())
 			sleep.For(ctx, min(max(time.Since(p.putFailingSince)/2, time.Second), maxBackoff))
@@ -126,14 +130,14 @@ func (p *puller) copyRows(ctx context.Context, peer string, positions []uint64) 
 }
 
 // putAll stores rows concurrently, and stops at the first failure.
-func (p *puller) putAll(ctx context.Context, rows []row) error {
+func (p *puller) putAll(ctx context.Context, peer string, rows []row) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var workers sync.WaitGroup
 	for first := range min(maxPuts, len(rows)) {
 		workers.Go(func() {
 			for i := first; i < len(rows) && ctx.Err() == nil; i += maxPuts {
-				if err := p.guard(func() error { return p.put(ctx, rows[i]) }); err != nil {
+				if err := p.guard(func() error { return p.put(ctx, peer, rows[i]) }); err != nil {
 					fail(err)
 				}
 			}
@@ -143,10 +147,11 @@ func (p *puller) putAll(ctx context.Context, rows []row) error {
 	return context.Cause(ctx)
 }
 
-func (p *puller) put(ctx context.Context, r row) error {
+func (p *puller) put(ctx context.Context, peer string, r row) error {
 	if r.value == nil {
 		return nil
 	}
+	defer p.watch(peer, "Store.Put").Stop()
 	ctx, cancel := context.WithTimeout(ctx, p.handler.timeout)
 	defer cancel()
 	err := p.handler.store.Put(ctx, string(r.key), slices.Clone(r.value)) // a store that keeps it must not pin the reply
@@ -162,22 +167,17 @@ func (p *puller) post(ctx context.Context, peer, op string, request []byte) ([]b
 	ctx, cancel := context.WithTimeout(ctx, p.client.timeout)
 	defer cancel()
 	reply, err := p.client.call(ctx, http.MethodPost, quorum.Target{Node: peer, Owner: peer}, op, request)
-	if status, ok := errors.AsType[*StatusError](err); ok && !errors.Is(err, ErrForeignAnswer) {
-		switch status.Code {
-		case http.StatusBadRequest, http.StatusMisdirectedRequest: // an older release omits the body from its checksum
-			return nil, errNoAntiEntropy
-		case http.StatusInternalServerError:
-			return nil, errlog.Text("status 500; its own log has the cause")
-		}
-	}
+	status, _ := errors.AsType[*StatusError](err)
 	switch {
+	case status != nil && !errors.Is(err, ErrForeignAnswer) && (status.Code == http.StatusBadRequest || status.Code == http.StatusMisdirectedRequest):
+		return nil, errNoAntiEntropy // an older release omits a POST's body from its checksum, and so responds with 421
 	case err != nil:
 		return nil, err
 	case len(reply) == 0 || reply[0] > replyMarked:
 		return nil, errMalformed
 	case reply[0] == replyMarked && p.marked:
 		p.markedPeers.Store(peer, true)
-		p.widen()
+		p.mustWiden.Store(true)
 	}
 	return reply[1:], nil
 }

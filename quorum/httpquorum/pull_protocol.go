@@ -3,7 +3,6 @@ package httpquorum
 import (
 	"context"
 	"encoding/binary"
-	"slices"
 	"time"
 
 	"github.com/distkit/distkit/internal/codec"
@@ -42,7 +41,7 @@ func (r *replica) respond(ctx context.Context, op string, request []byte) ([]byt
 		}
 		return reply, comparisonError(err)
 	case op == opRows && len(request) > 0 && len(request)%8 == 0 && len(request) <= 8*maxRows:
-		return r.appendRows(ctx, reply, request)
+		return r.appendRows(ctx, reply, codec.Words(request))
 	}
 	return nil, quorum.Permanent(errMalformed)
 }
@@ -57,12 +56,12 @@ func comparisonError(err error) error {
 
 // appendRows appends at least one row. It stops when the reply is full, or when half of the request's time has
 // passed, so that a slow store still makes progress.
-func (r *replica) appendRows(ctx context.Context, reply, positions []byte) ([]byte, error) {
+func (r *replica) appendRows(ctx context.Context, reply []byte, positions []uint64) ([]byte, error) {
 	deadline, _ := ctx.Deadline()
 	halfway := time.Now().Add(time.Until(deadline) / 2)
 	header := len(reply)
-	for position := range slices.Chunk(positions, 8) {
-		row, err := r.readRow(ctx, binary.LittleEndian.Uint64(position))
+	for _, position := range positions {
+		row, err := r.readRow(ctx, position)
 		size := len(reply) + len(row.key) + len(row.value) + 2*binary.MaxVarintLen64
 		if len(reply) > header && (err != nil || size >= maxMessage) {
 			break // the next request starts with this row
@@ -70,9 +69,6 @@ func (r *replica) appendRows(ctx context.Context, reply, positions []byte) ([]by
 			return nil, errlog.Text("a read failed with a permanent error")
 		} else if err != nil {
 			return nil, err
-		}
-		if len(reply) == header { // assume that the other rows are as large
-			reply = slices.Grow(reply, min(size*(len(positions)/8), maxMessage))
 		}
 		reply = appendField(appendField(reply, row.key), row.value)
 		if time.Now().After(halfway) {
@@ -89,13 +85,6 @@ func (r *replica) readRow(ctx context.Context, position uint64) (row, error) {
 	}
 	value, err := r.handler.store.Get(ctx, key)
 	return row{[]byte(key), value}, err
-}
-
-func encodePositions(positions []uint64) (b []byte) {
-	for _, position := range positions {
-		b = binary.LittleEndian.AppendUint64(b, position)
-	}
-	return b
 }
 
 // appendField appends 0 for a nil field, and otherwise its length plus 1, followed by its bytes.

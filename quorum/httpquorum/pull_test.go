@@ -206,8 +206,8 @@ func TestPullOfBadRow(t *testing.T) {
 				return ctx.Err()
 			}))
 		}, "deadline exceeded"},
-		"no key":    {func(source, _ *disk) { delete(source.keys, distkit.HashString(bad)) }, "Index.Key finds no row"},
-		"wrong key": {func(source, _ *disk) { source.keys[distkit.HashString(bad)] = keyName(0) }, "hashes keys differently"},
+		"no key":    {func(source, _ *disk) { delete(source.keys, distkit.HashString(bad)) }, "Index.Key finds no key"},
+		"wrong key": {func(source, _ *disk) { source.keys[distkit.HashString(bad)] = keyName(0) }, "the ring hashes differently"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withStore(t, abc, func(t *testing.T, c *storeCluster) {
@@ -221,6 +221,39 @@ func TestPullOfBadRow(t *testing.T) {
 				c.requireLogged("the refill is stuck", tc.want)
 			})
 		})
+	}
+}
+
+// A call that ignores its context, or takes none, never fails the pull.
+func TestLogOfHungStore(t *testing.T) {
+	for _, call := range []string{"Store.Put", "Index.Snapshot"} {
+		for message, patience := range map[string]time.Duration{"the refill is stuck": 10 * time.Second, "repair keeps failing": 5 * time.Minute} {
+			withStore(t, abc, func(t *testing.T, c *storeCluster) {
+				for _, name := range abc {
+					c.kill(name)
+					c.serve(name)
+				}
+				if patience < time.Minute {
+					c.wipe("a")
+				}
+				release, hung := make(chan struct{}), c.nodes["a"].disk
+				defer close(release)
+				c.beforeRequest(slowRepair)
+				c.start("a")
+				if call == "Store.Put" {
+					hung.beforePut(func(context.Context, string) error {
+						<-release
+						return nil
+					})
+				} else {
+					hung.beforeSnapshot(func() { <-release })
+				}
+				synctest.Sleep(patience - time.Second)
+				require.Empty(t, c.log.String())
+				synctest.Sleep(2 * time.Second)
+				c.requireLogged(message, "pulling from", call+" has not returned")
+			})
+		}
 	}
 }
 
@@ -288,7 +321,7 @@ func TestPullFromMisconfiguredPeer(t *testing.T) {
 		"status 502":      func(c *storeCluster) { c.serving.Store("b", quotingPage(http.StatusBadGateway, "b")) },
 		"status 400":      func(c *storeCluster) { c.serving.Store("b", quotingPage(http.StatusBadRequest, "b")) },
 		"status 421":      func(c *storeCluster) { c.serving.Store("b", c.nodes["c"].handler) },
-		"repair panicked": func(c *storeCluster) { c.nodes["a"].disk.panicsInSnapshot.Store(true) },
+		"repair panicked": func(c *storeCluster) { c.nodes["a"].disk.beforeSnapshot(func() { panic("no tree") }) },
 	} {
 		t.Run(want, func(t *testing.T) {
 			withStore(t, abc, func(t *testing.T, c *storeCluster) {

@@ -2,7 +2,6 @@ package httpquorum
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/distkit/distkit/internal/errlog"
 	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/quorum/internal/health"
 	"github.com/distkit/distkit/quorum/internal/syncdir"
 	"github.com/distkit/distkit/ring"
 )
@@ -48,22 +48,22 @@ type replica struct {
 
 // An epoch is a period in which neither the ring nor the marker changes, and holds the progress made in it.
 type epoch struct {
-	ring    *ring.Ring
-	peers   []string // the other members
-	ringErr error    // why a refill cannot finish in this ring, or nil
-	marked  bool
-	created time.Time
+	ring     *ring.Ring
+	peers    []string // the other members
+	ringErr  error    // why a refill cannot finish in this ring, or nil
+	marked   bool
+	created  time.Time
+	patience time.Duration // how long pulls can fail before that is logged
 
-	pulling     atomic.Bool     // AntiEntropy has started
-	pulls       sync.Map        // maps a peer to its latest completePull
-	markedPeers sync.Map        // set of the peers that have been marked along with this node
-	wide        context.Context // done once markedPeers has a member
-	widen       context.CancelFunc
+	pulling     atomic.Bool // AntiEntropy has started
+	pulls       sync.Map    // maps a peer to its latest completePull
+	markedPeers sync.Map    // set of the peers that have been marked along with this node
+	mustWiden   atomic.Bool // markedPeers has a member
 }
 
 type completePull struct {
 	began time.Time
-	wide  bool // it covered all of this node's ranges, and not only those shared with the peer
+	wide  bool
 }
 
 // newReplica checks the tree and the path, and creates the marker if the store is empty.
@@ -76,7 +76,7 @@ func newReplica(h *Handler, index Index, live *ring.Live, n int, path string) (*
 	probe.Reset()
 	probe.PutString("probe", nil)
 	if _, ok := probe.Get(live.Load().HashString("probe")); !ok {
-		return nil, errHashMismatch
+		return nil, errors.New("the tree hashes keys differently from the ring; pass the same WithSecret to both")
 	}
 	abs, err := filepath.Abs(path)
 	if err == nil {
@@ -130,8 +130,10 @@ func (r *replica) current() *epoch {
 }
 
 func (r *replica) newEpoch(members *ring.Ring, marked bool) *epoch {
-	e := &epoch{ring: members, marked: marked, created: time.Now()}
-	e.wide, e.widen = context.WithCancel(context.Background())
+	e := &epoch{ring: members, marked: marked, created: time.Now(), patience: health.RestartTime}
+	if marked {
+		e.patience = stuckTime
+	}
 	for i := range members.Len() {
 		if id := members.Node(i).ID; id != r.self {
 			e.peers = append(e.peers, id)
@@ -147,7 +149,6 @@ func (r *replica) newEpoch(members *ring.Ring, marked bool) *epoch {
 
 func (r *replica) settled() bool      { return !r.current().marked }
 func (r *replica) logStuck(err error) { errlog.Print(r.source, "the refill is stuck", err) }
-func (e *epoch) isWide() bool         { return e.wide.Err() != nil }
 
 func (r *replica) checkRead(key string) error {
 	e := r.current()

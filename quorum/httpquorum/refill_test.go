@@ -377,12 +377,8 @@ func TestFiveSteps(t *testing.T) {
 				check()
 
 				kept := 0
-				for name, node := range c.nodes { // step 5
-					for key := range node.disk.rows() {
-						if !slices.Contains(to.ring.AppendOwnersString(nil, key, to.n), name) {
-							node.disk.purge(key)
-						}
-					}
+				for name := range c.nodes { // step 5
+					c.deleteUnowned(name)
 				}
 				check()
 				synctest.Sleep(c.every)
@@ -401,12 +397,7 @@ func TestPurgedKeysStayPurged(t *testing.T) {
 	withStore(t, abc, func(t *testing.T, c *storeCluster) {
 		c.add("d", "e", "f")
 		c.settle()
-		for key := range c.acked {
-			for _, owner := range c.ring.AppendOwnersString(nil, key, 3) {
-				c.nodes[owner].disk.purge(key)
-			}
-			c.acked[key] = ""
-		}
+		c.purgeAll()
 		require.NotEmpty(t, c.nodes["a"].disk.rows())
 		for _, name := range []string{"d", "e"} {
 			c.wipe(name)
@@ -417,6 +408,25 @@ func TestPurgedKeysStayPurged(t *testing.T) {
 		for name := range c.nodes {
 			require.Zero(t, c.missing(name), name)
 		}
+	})
+}
+
+// A node that pulled under an intermediate ring holds rows that no Move between the first and last rings lists.
+// Step 5 must delete those too, or the wide pulls of later nodes would revive them.
+func TestPurgeAfterStaggeredGrowth(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		c.add("d")
+		synctest.Sleep(time.Second)
+		c.add("e")
+		c.settle()
+		require.Positive(t, c.deleteUnowned("d"))
+		for name := range c.nodes {
+			c.deleteUnowned(name)
+		}
+		c.purgeAll()
+		c.add("f", "g")
+		c.settle()
+		c.requireReadable()
 	})
 }
 
