@@ -294,8 +294,9 @@ func TestPullFromSlowStore(t *testing.T) {
 
 func TestPullCopiesAfterFailedComparison(t *testing.T) {
 	withStore(t, abc, func(t *testing.T, c *storeCluster) {
-		c.fill(40_000, 0)
-		c.kill("c")
+		for i := range 40_000 {
+			c.nodes["b"].disk.set(fmt.Sprint("extra-", i), []byte("1"))
+		}
 		node := c.wipe("a")
 		var comparisons atomic.Int64
 		c.beforeRequest(func(r *http.Request) error {
@@ -306,8 +307,9 @@ func TestPullCopiesAfterFailedComparison(t *testing.T) {
 		})
 		c.start("a")
 		synctest.Sleep(time.Second)
-		require.NotEmpty(t, node.disk.rows())
+		require.Greater(t, len(node.disk.rows()), 200)
 		require.Less(t, len(node.disk.rows()), 40_000)
+		require.Equal(t, 200, c.rejects("a"), "the pull from b is incomplete")
 		require.Zero(t, c.oversized.Load())
 	})
 }

@@ -253,6 +253,33 @@ func TestAddNodesBesideDeadFormerOwner(t *testing.T) {
 	})
 }
 
+// On a fast network, the pulls of shared ranges finish before the wide ones begin, and must not count as wide.
+func TestAddNodesBeforePullsWiden(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		c.add("d", "e", "f")
+		for range 5 {
+			synctest.Sleep(100 * ms)
+			c.requireNoWrongRead()
+		}
+		c.requireReadable()
+	})
+}
+
+// Only the keys that two new nodes share wait for every member.
+func TestAddNodesRejectsByKey(t *testing.T) {
+	withStore(t, fiveNodes, func(t *testing.T, c *storeCluster) {
+		c.kill("e")
+		c.add("f", "g")
+		synctest.Sleep(time.Second)
+		for key := range c.acked {
+			owners := c.ring.AppendOwnersString(nil, key, 3)
+			_, err := c.client.Get(t.Context(), at("f", "f"), key)
+			waits := slices.Contains(owners, "e") || slices.Contains(owners, "g")
+			require.Equal(t, slices.Contains(owners, "f") && !waits, err == nil, "%v: %v", owners, err)
+		}
+	})
+}
+
 // Nodes join, crash and lose their disks at random times.
 func TestRandomGrowth(t *testing.T) {
 	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 3, 10)) {
