@@ -11,9 +11,8 @@ local current = history()
 -- Each reader that arrives from another history begins an epoch of its own, because its process
 -- may have written to the old master after the others had left it.
 if not head or otherShape or redis.call('GET', KEYS[2]) ~= current or ARGV[2] ~= '' and ARGV[2] ~= current then
-  local record = not head or ARGV[5] ~= '' -- struct writers take the key for a sign of other caches
   head = beginEpoch(head)
-  if record then
+  if ARGV[5] ~= '' then -- struct writers take the key for a sign of other caches
     redis.call('SET', KEYS[2], current, 'PX', ARGV[4])
   end
 end

@@ -2,7 +2,6 @@ package redislru
 
 import (
 	"fmt"
-	"reflect"
 
 	"github.com/distkit/distkit/internal/errlog"
 	"github.com/distkit/distkit/lru/redislru/internal/structkey"
@@ -15,15 +14,15 @@ import (
 // textVersion is the version of the log entries for all other keys.
 const textVersion = "1"
 
-// setKeyType prepares a new server for keys of type t.
-func (s *server) setKeyType(t reflect.Type, c *config) {
-	if layout := structkey.Of(t); layout != nil {
-		s.version = layout.Shape
+// setKeyType prepares a new server for keys of type K, which must have passed checkKeyType.
+func (s *server) setKeyType[K comparable](c *config) {
+	if key := new(K); structkey.Is(key) {
+		s.version, _ = structkey.Shape(key)
 		s.textEpochKey = s.epochKey
 		s.epochKey += ":struct"
 	}
 	s.reportVersion = func(other string) {
-		c.report(otherShape, errlog.Text(fmt.Sprintf("redislru: a process that uses this name has %s, and this one has %s; every write empties the cache until all have the same key type",
+		c.report(otherShape, errlog.Text(fmt.Sprintf("redislru: another process has used this name with %s, and this one has %s; while both run, every write empties the cache",
 			describeVersion(other), describeVersion(s.version))))
 	}
 }

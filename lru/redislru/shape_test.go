@@ -410,6 +410,27 @@ func TestSameShapeKeepsOtherKeys(t *testing.T) {
 	})
 }
 
+// A database without unsigned columns stores a large uint64 as a negative number, so the same row's text differs.
+func TestKeyChangesSign(t *testing.T) {
+	t.Parallel()
+	type signed struct{ Hash int64 }
+	type unsigned struct{ Hash uint64 }
+	testRollout(newSite(t, startRedis(t).client(), false, withL2),
+		versionWith("signed", func(page int32) signed { return signed{^int64(page)} }),
+		versionWith("unsigned", func(page int32) unsigned { return unsigned{^uint64(page)} }))
+}
+
+// A migration job can call InvalidateAll before any cache has started. It is no process with other keys.
+func TestInvalidateAllBeforeStructCache(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, startRedis(t).client(), false, withL2)
+	require.NoError(t, InvalidateAll(t.Context(), s.client, s.name))
+	p := withPageKey.start(s)
+	p.write(0)
+	p.verify("after a write")
+	assert.NoError(t, s.reported.get())
+}
+
 // Once the old version has gone, one more write may report it. Later writes are ordinary.
 func TestEndOfRollout(t *testing.T) {
 	t.Parallel()

@@ -1,5 +1,7 @@
 // Package structkey converts struct keys without MarshalText to and from URL queries, such as
 // "Slug=x&Tenant=acme". Releases share that text through Redis, so it must never change.
+//
+// Each function's key is a pointer to the struct.
 package structkey
 
 import (
@@ -8,9 +10,8 @@ import (
 	"fmt"
 	"net/url"
 	"reflect"
-	"slices"
 	"strconv"
-	"sync"
+	"strings"
 )
 
 // Text is implemented by pointers to types that marshal as text.
@@ -19,89 +20,71 @@ type Text interface {
 	encoding.TextUnmarshaler
 }
 
-// A Layout lists the fields of a struct type, with those of nested structs in their place.
-type Layout struct {
-	// Shape holds the fields' names and kinds, as in "struct:ID=int&Tenant=string". Types with the same shape
-	// give a key the same text.
-	Shape string
-	// Err names the first unsupported field. If it is set, the methods must not be called.
-	Err error
-
-	fields []field
+// Is reports whether key points to a struct without MarshalText.
+func Is(key any) bool {
+	_, marshals := key.(encoding.TextMarshaler)
+	return !marshals && reflect.TypeOf(key).Elem().Kind() == reflect.Struct
 }
 
 type field struct {
-	name   string // such as "Owner.ID" in a nested struct
-	index  []int
-	isText bool
-	blank  bool
+	name  string        // such as "Owner.ID" in a nested struct
+	value reflect.Value // settable even if the field is unexported, but not if it is blank
+	text  Text          // nil unless the field's methods define its text
 }
 
-var layouts sync.Map // from reflect.Type to *Layout
-
-// Of returns t's layout, or nil unless t is a struct without MarshalText. It calls none of the fields' methods,
-// which may reject a zero value.
-func Of(t reflect.Type) *Layout {
-	if t.Kind() != reflect.Struct {
-		return nil
-	}
-	if l, ok := layouts.Load(t); ok {
-		return l.(*Layout)
-	}
-	var l *Layout
-	if !reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
-		l = new(Layout)
-		kinds := url.Values{}
-		l.addFields(t, "", nil, kinds)
-		l.Shape = "struct:" + kinds.Encode()
-	}
-	layouts.Store(t, l)
-	return l
-}
-
-// addFields adds the fields of t, which is the key's type or the nested struct at index.
-func (l *Layout) addFields(t reflect.Type, prefix string, index []int, kinds url.Values) {
-	for sf := range t.Fields() {
-		f := field{name: prefix + sf.Name, index: slices.Concat(index, sf.Index), blank: sf.Name == "_"}
-		switch kind := sf.Type.Kind(); {
-		case kind == reflect.String || kind == reflect.Bool: // methods are ignored, as for a key of this kind
-			kinds.Set(f.name, kind.String())
-		case reflect.Int <= kind && kind <= reflect.Uint64:
-			kinds.Set(f.name, "int")
-		case f.blank: // only the blank fields above are in the text that releases have stored
-			continue
-		case reflect.PointerTo(sf.Type).Implements(reflect.TypeFor[Text]()):
-			f.isText = true
-			kinds.Set(f.name, "text."+sf.Type.Name()) // another type can write the same ID differently
-		case kind == reflect.Array && sf.Type.Elem().Kind() == reflect.Uint8:
-			kinds.Set(f.name, "bytes"+strconv.Itoa(sf.Type.Len()))
-		case kind == reflect.Struct:
-			l.addFields(sf.Type, f.name+".", f.index, kinds)
-			continue
-		case l.Err == nil:
-			l.Err = fmt.Errorf("field %s has type %v, want a string, an integer, a bool, a byte array, a struct of those, or a non-pointer type with MarshalText and UnmarshalText", f.name, sf.Type)
+// appendFields appends key's fields, with those of nested structs in their place.
+func appendFields(fields []field, prefix string, key any) []field {
+	for sf, v := range reflect.ValueOf(key).Elem().Fields() {
+		name, pointer := prefix+sf.Name, reflect.NewAt(sf.Type, v.Addr().UnsafePointer())
+		switch {
+		case sf.Name == "_": // == ignores its value, but releases have stored a blank scalar as zero
+			if isScalar(v.Kind()) {
+				fields = append(fields, field{name, reflect.Zero(sf.Type), nil})
+			}
+		case isScalar(v.Kind()): // releases have ignored its methods
+			fields = append(fields, field{name, pointer.Elem(), nil})
+		case Is(pointer.Interface()):
+			fields = appendFields(fields, name+".", pointer.Interface())
+		default:
+			text, _ := pointer.Interface().(Text)
+			fields = append(fields, field{name, pointer.Elem(), text})
 		}
-		l.fields = append(l.fields, f)
 	}
+	return fields
 }
 
-// in returns the field of the struct that key points to. The result is settable even if the field is unexported.
-func (f field) in(key any) reflect.Value {
-	v := reflect.ValueOf(key).Elem().FieldByIndex(f.index)
-	if f.blank { // == ignores it, so the text must too
-		return reflect.New(v.Type()).Elem()
-	}
-	return reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem()
+func isScalar(kind reflect.Kind) bool {
+	return kind == reflect.String || kind == reflect.Bool || reflect.Int <= kind && kind <= reflect.Uint64
 }
 
-// Format returns the text of the struct that key points to. It ignores the fields' String methods, which may
-// give different values the same text.
-func (l *Layout) Format(key any) (string, error) {
+// Shape returns the names and kinds of key's fields, as in "struct:ID=int&Tenant=string". Types with the same
+// shape give a key the same text. It calls none of the fields' methods, which may reject a zero value.
+//
+// The error names the first unsupported field. Format and Parse require a type that has none.
+func Shape(key any) (string, error) {
+	kinds := url.Values{}
+	for _, f := range appendFields(nil, "", key) {
+		switch t := f.value.Type(); {
+		case isScalar(t.Kind()): // an integer's size does not affect its text, but its sign does
+			kinds.Set(f.name, strings.TrimRight(t.Kind().String(), "0123456789"))
+		case f.text != nil: // another type can write the same ID differently
+			kinds.Set(f.name, "text."+t.Name())
+		case t.Kind() == reflect.Array && t.Elem().Kind() == reflect.Uint8:
+			kinds.Set(f.name, "bytes"+strconv.Itoa(t.Len()))
+		default:
+			return "", fmt.Errorf("field %s has type %v, want a string, an integer, a bool, a byte array, a struct of those, or a non-pointer type with MarshalText and UnmarshalText", f.name, t)
+		}
+	}
+	return "struct:" + kinds.Encode(), nil
+}
+
+// Format returns key's text. It ignores the fields' String methods, which may give different values the same text.
+func Format(key any) (string, error) {
 	query := url.Values{}
-	for _, f := range l.fields {
-		if v := f.in(key); !f.isText {
-			query.Set(f.name, FormatBasic(v))
-		} else if text, err := v.Addr().Interface().(Text).MarshalText(); err == nil {
+	for _, f := range appendFields(nil, "", key) {
+		if f.text == nil {
+			query.Set(f.name, FormatBasic(f.value))
+		} else if text, err := f.text.MarshalText(); err == nil {
 			query.Set(f.name, string(text))
 		} else {
 			return "", fmt.Errorf("field %s: %w", f.name, err)
@@ -110,19 +93,18 @@ func (l *Layout) Format(key any) (string, error) {
 	return query.Encode(), nil
 }
 
-// Parse is the inverse of Format. It returns false if text is not a valid key.
-func (l *Layout) Parse(text string, key any) (ok bool) {
+// Parse is the inverse of Format. It sets key, and returns false if text is not valid.
+func Parse(text string, key any) (ok bool) {
 	query, err := url.ParseQuery(text)
-	for _, f := range l.fields {
-		switch v := f.in(key); {
-		case err != nil:
-		case f.isText:
-			err = v.Addr().Interface().(Text).UnmarshalText([]byte(query.Get(f.name)))
-		case !ParseBasic(query.Get(f.name), v):
-			return false
+	ok = err == nil
+	for _, f := range appendFields(nil, "", key) {
+		if f.text != nil {
+			ok = ok && f.text.UnmarshalText([]byte(query.Get(f.name))) == nil
+		} else if f.value.CanSet() {
+			ok = ok && ParseBasic(query.Get(f.name), f.value)
 		}
 	}
-	return err == nil
+	return ok
 }
 
 // FormatBasic returns the text of a string, an integer, a bool or an addressable byte array.

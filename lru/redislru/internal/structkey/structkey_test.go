@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"net/netip"
-	"reflect"
 	"strconv"
 	"testing"
 	"time"
@@ -15,7 +14,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func layoutOf[K any]() *Layout { return Of(reflect.TypeFor[K]()) }
+func shapeOf(t *testing.T, key any) string {
+	t.Helper()
+	shape, err := Shape(key)
+	require.NoError(t, err)
+	return shape
+}
 
 type owner struct {
 	Org string
@@ -65,71 +69,72 @@ func TestEveryKind(t *testing.T) {
 		day: time.Date(2027, 1, 3, 0, 0, 0, 0, time.UTC), ID: uuid.UUID{0xab}, Addr: netip.IPv6Loopback(), handle: 255,
 	}
 	key.Parent.Owner = owner{"b", 2}
-	l := layoutOf[everything]()
-	require.NoError(t, l.Err)
-	assert.Equal(t, "struct:Addr=text.Addr&ID=text.UUID&Month=int&Parent.Owner.Org=string&Parent.Owner.id=int"+
-		"&Slug=string&_=int&big=int&day=text.Time&handle=text.handle&live=bool&owner.Org=string&owner.id=int&sum=bytes2", l.Shape)
+	assert.Equal(t, "struct:Addr=text.Addr&ID=text.UUID&Month=int&Parent.Owner.Org=string&Parent.Owner.id=uint"+
+		"&Slug=string&_=int&big=uint&day=text.Time&handle=text.handle&live=bool&owner.Org=string&owner.id=uint&sum=bytes2", shapeOf(t, new(everything)))
 
-	text, err := l.Format(&key)
+	text, err := Format(&key)
 	require.NoError(t, err)
 	assert.Equal(t, everythingText, text)
 	var parsed everything
-	require.True(t, l.Parse(text, &parsed))
+	require.True(t, Parse(text, &parsed))
 	assert.Equal(t, key, parsed)
 
-	_, err = l.Format(new(everything))
+	_, err = Format(new(everything))
 	assert.EqualError(t, err, "field handle: it is zero")
 }
 
 func TestShapes(t *testing.T) {
 	type name string
-	shape := layoutOf[owner]().Shape
-	assert.Equal(t, shape, layoutOf[struct {
-		id  int64
+	shape := shapeOf(t, new(owner))
+	assert.Equal(t, shape, shapeOf(t, new(struct {
+		id  uint64
 		Org name
-	}]().Shape, "order, width and type names must not matter")
-	assert.Equal(t, "struct:", layoutOf[struct{}]().Shape)
+	})), "order, width and type names must not matter")
+	assert.Equal(t, "struct:", shapeOf(t, new(struct{})))
 
 	seen := map[string]bool{}
-	for _, l := range []*Layout{
-		layoutOf[struct{ F string }](),
-		layoutOf[struct{ G string }](),
-		layoutOf[struct{ F, G string }](),
-		layoutOf[struct{ F, _ string }](),
-		layoutOf[struct{ F int }](),
-		layoutOf[struct{ F bool }](),
-		layoutOf[struct{ F [16]byte }](),
-		layoutOf[struct{ F [20]byte }](),
-		layoutOf[struct{ F uuid.UUID }](),
-		layoutOf[struct{ F time.Time }](),
-		layoutOf[struct{ F struct{ F string } }](),
+	for _, key := range []any{
+		new(struct{ F string }),
+		new(struct{ G string }),
+		new(struct{ F, G string }),
+		new(struct{ F, _ string }),
+		new(struct{ F int }),
+		new(struct{ F uint }),
+		new(struct{ F bool }),
+		new(struct{ F [16]byte }),
+		new(struct{ F [20]byte }),
+		new(struct{ F uuid.UUID }),
+		new(struct{ F time.Time }),
+		new(struct{ F struct{ F string } }),
 	} {
-		assert.False(t, seen[l.Shape], "two types have the shape %s", l.Shape)
-		seen[l.Shape] = true
+		shape := shapeOf(t, key)
+		assert.False(t, seen[shape], "two types have the shape %s", shape)
+		seen[shape] = true
 	}
 }
 
-func TestTypesWithoutLayout(t *testing.T) {
-	assert.Nil(t, layoutOf[string]())
-	assert.Nil(t, layoutOf[handle]())
-	assert.Nil(t, layoutOf[*owner]())
-	assert.Nil(t, layoutOf[time.Time]())
-	assert.Nil(t, layoutOf[struct{ time.Time }](), "the promoted MarshalText must be kept")
+func TestOtherTypes(t *testing.T) {
+	assert.False(t, Is(new(string)))
+	assert.False(t, Is(new(handle)))
+	assert.False(t, Is(new(*owner)))
+	assert.False(t, Is(new(time.Time)))
+	assert.False(t, Is(new(struct{ time.Time })), "the promoted MarshalText must be kept")
 }
 
 func TestUnsupportedFields(t *testing.T) {
-	for want, l := range map[string]*Layout{
-		"F has type float64":      layoutOf[struct{ F, G float64 }](),
-		"F has type complex64":    layoutOf[struct{ F complex64 }](),
-		"F has type uintptr":      layoutOf[struct{ F uintptr }](),
-		"F has type *time.Time":   layoutOf[struct{ F *time.Time }](),
-		"F has type interface {}": layoutOf[struct{ F any }](),
-		"F has type structkey.T":  layoutOf[struct{ F Text }](),
-		"F has type chan int":     layoutOf[struct{ F chan int }](),
-		"F has type [2]int":       layoutOf[struct{ F [2]int }](),
-		"F.g has type *int":       layoutOf[struct{ F struct{ g *int } }](),
+	for want, key := range map[string]any{
+		"F has type float64":      new(struct{ F, G float64 }),
+		"F has type complex64":    new(struct{ F complex64 }),
+		"F has type uintptr":      new(struct{ F uintptr }),
+		"F has type *time.Time":   new(struct{ F *time.Time }),
+		"F has type interface {}": new(struct{ F any }),
+		"F has type structkey.T":  new(struct{ F Text }),
+		"F has type chan int":     new(struct{ F chan int }),
+		"F has type [2]int":       new(struct{ F [2]int }),
+		"F.g has type *int":       new(struct{ F struct{ g *int } }),
 	} {
-		assert.ErrorContains(t, l.Err, "field "+want)
+		_, err := Shape(key)
+		assert.ErrorContains(t, err, "field "+want)
 	}
 }
 
@@ -140,28 +145,26 @@ func TestParseInvalidText(t *testing.T) {
 		Sum [1]byte
 		H   handle
 	}
-	l := layoutOf[key]()
-	require.True(t, l.Parse("H=1&N=127&On=true&Sum=ff", new(key)))
+	require.True(t, Parse("H=1&N=127&On=true&Sum=ff", new(key)))
 	for _, text := range []string{
 		"", "%", "H=x&N=1&On=true&Sum=ff", "H=1&N=128&On=true&Sum=ff", "H=1&N=1&On=yes&Sum=ff",
 		"H=1&N=1&On=true&Sum=", "H=1&N=1&On=true&Sum=zz", "H=1&N=1&On=true&Sum=" + hex.EncodeToString(make([]byte, 1000)),
 	} {
-		assert.False(t, l.Parse(text, new(key)), "%.100q", text)
+		assert.False(t, Parse(text, new(key)), "%.100q", text)
 	}
 }
 
 // FuzzParse checks that a parsed key's text parses to a key with the same text.
 func FuzzParse(f *testing.F) {
 	f.Add(everythingText)
-	l := layoutOf[everything]()
 	f.Fuzz(func(t *testing.T, input string) {
 		var key, again everything
-		if !l.Parse(input, &key) {
+		if !Parse(input, &key) {
 			return
 		}
-		if text, err := l.Format(&key); err == nil {
-			require.True(t, l.Parse(text, &again))
-			textAgain, err := l.Format(&again)
+		if text, err := Format(&key); err == nil {
+			require.True(t, Parse(text, &again))
+			textAgain, err := Format(&again)
 			require.NoError(t, err)
 			require.Equal(t, text, textAgain)
 		}
