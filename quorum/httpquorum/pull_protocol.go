@@ -3,6 +3,7 @@ package httpquorum
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/distkit/distkit/internal/codec"
@@ -69,6 +70,9 @@ func (r *replica) appendRows(ctx context.Context, reply []byte, positions []uint
 			return nil, errlog.Text("a read failed with a permanent error")
 		} else if err != nil {
 			return nil, err
+		}
+		if len(reply) == header { // assume that the other rows are as large
+			reply = slices.Grow(reply, min(size*len(positions), maxMessage))
 		}
 		reply = appendField(appendField(reply, row.key), row.value)
 		if time.Now().After(halfway) {
