@@ -6,8 +6,9 @@ package keytable
 // table doubles whenever it fills up quickly, until the returning clients all keep their slots. It
 // halves when it fills up slowly, and CompactStep shrinks it once the clients stop returning.
 
-// spareDivisor caps spare room at a fraction of MaxSlots, or 2,048 slots by default. The cap keeps
-// rebuilds short, and bounds the memory of a map that is no longer used.
+// spareDivisor caps spare room at a fraction of MaxSlots, or 2,048 slots by default. That is 35 kB in a
+// Keyed, plus 16 kB per additional limit, and about 130 kB in a Plans. The cap keeps rebuilds short, and
+// bounds the memory of a map that is no longer used.
 const spareDivisor = 8
 
 // replaceFull is like rebuild for a table that has no room for an insertion, but it may leave spare
