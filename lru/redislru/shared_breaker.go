@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	pingInterval   = 250 * time.Millisecond // the pause before each ping
+	pingInterval   = 250 * time.Millisecond // the pause before each ping; recovery can take this plus one timeout
 	pingsUntilOpen = 3                      // about two seconds if the node hangs for the default timeout
 )
 

@@ -8,7 +8,8 @@ import (
 // twoGenCache is a bounded, sharded cache indexed by key hash. Each shard has a young and an old
 // generation. When the young one is a TTL old or full, put discards the old generation and starts a
 // new one. An entry therefore survives for at least one TTL unless the shard fills up. Lookups do
-// not check an entry's age. The cache holds at most 2*shards*perGeneration keys.
+// not check an entry's age. The cache holds at most 2*shards*perGeneration, or 65,536, keys. A limiter
+// has separate caches for leases, for rejections, and for the rejections that Peek reports.
 type twoGenCache[V any] struct {
 	shards [shards]generations[V]
 }
