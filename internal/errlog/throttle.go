@@ -12,7 +12,7 @@ const (
 	interval  = 10 * time.Second // the minimum time between lines with the same kind, source and cause
 	maxLines  = 4                // per kind and interval
 	maxCauses = 16               // the number of recent causes that are counted per source
-	maxIdle   = time.Minute      // a failure that has not recurred for this long is forgotten
+	maxIdle   = time.Hour        // a failure that has not recurred for this long is forgotten
 )
 
 // The throttles are global, because a program can have a cache or limiter per tenant.
@@ -30,18 +30,16 @@ type kind struct {
 // A throttle chooses the lines of one kind. A failure that finds no room waits for its turn. There is no timer,
 // which could fire after a test has ended, so the line is written by a later call, perhaps another source's.
 type throttle struct {
-	kind
 	sources map[Source]*history
 	recent  []failure // the lines of the last interval, oldest first
 	latest  time.Time // of any failure
-	lines   int
-	writing bool // a goroutine is in drain
+	writing bool      // a goroutine is writing the lines from next
 }
 
 // A history holds the recent failures of one source.
 type history struct {
-	turn     int // the number of its last line, or 0
-	failures []*failure
+	printed  time.Time
+	failures []*failure // in the order of their turns
 }
 
 // A failure counts the errors that have one source and cause.
@@ -50,22 +48,18 @@ type failure struct {
 	cause         cause
 	count         int // since the last line
 	seen, printed time.Time
-	since         time.Time // of the last line, or else of the first error
+	gap           time.Duration // the longest time between two of its errors
 }
 
-// due reports whether f has recurred since its own interval ended.
-func (f *failure) due() bool { return f.seen.Sub(f.printed) >= interval }
-
-// record counts n failures. If there is a line to write, it returns a throttle that the caller must drain.
+// record counts n failures. If there is a line to write, it returns a throttle, and the caller must call next until that returns nil.
 func record(k kind, s Source, c cause, n int) *throttle {
 	mu.Lock()
 	defer mu.Unlock()
 	now, t := time.Now(), throttles[k]
 	if t == nil || now.Before(t.latest) { // the clock restarts in a new synctest bubble
-		t = &throttle{kind: k, sources: map[Source]*history{}}
+		t = &throttle{sources: map[Source]*history{}}
 		throttles[k] = t
 	}
-	t.latest = now
 	h := t.sources[s]
 	if h == nil {
 		h = new(history)
@@ -74,27 +68,32 @@ func record(k kind, s Source, c cause, n int) *throttle {
 	i := slices.IndexFunc(h.failures, func(f *failure) bool { return f.cause.text == c.text })
 	if i < 0 {
 		if len(h.failures) == maxCauses {
-			slices.SortStableFunc(h.failures, func(a, b *failure) int { return a.seen.Compare(b.seen) })
-			h.failures = h.failures[1:]
+			h.remove(slices.MinFunc(h.failures, func(a, b *failure) int { return a.seen.Compare(b.seen) }))
 		}
 		i = len(h.failures)
-		h.failures = append(h.failures, &failure{source: s, since: now})
+		h.failures = append(h.failures, &failure{source: s, seen: now})
 	}
 	f := h.failures[i]
-	if now.Sub(f.seen) > maxIdle {
-		f.count = 0
-	}
-	f.cause, f.seen = c, now
+	f.gap = max(f.gap, now.Sub(f.seen))
+	f.cause, f.seen, t.latest = c, now, now
 	f.count += n
-	if t.writing || !f.due() || !t.hasRoom(f, now) {
+	if t.writing || !t.allows(f, now) {
 		return nil
 	}
 	t.writing = true
 	return t
 }
 
-// hasRoom reports whether the cap allows a line for f. No one source or cause may use up the cap.
-func (t *throttle) hasRoom(f *failure, now time.Time) bool {
+func (h *history) remove(f *failure) {
+	h.failures = slices.DeleteFunc(h.failures, func(other *failure) bool { return other == f })
+}
+
+// allows reports whether f may have a line. It must have recurred since its own interval ended, and must not seem to
+// be over. The cap must have room, which no one source or cause may use up.
+func (t *throttle) allows(f *failure, now time.Time) bool {
+	if f.seen.Before(f.printed.Add(interval)) || now.Sub(f.seen) > max(time.Minute, 2*f.gap) {
+		return false
+	}
 	for len(t.recent) > 0 && now.Sub(t.recent[0].printed) >= interval {
 		t.recent = t.recent[1:]
 	}
@@ -103,49 +102,33 @@ func (t *throttle) hasRoom(f *failure, now time.Time) bool {
 		slices.ContainsFunc(t.recent, func(line failure) bool { return line.cause.text != f.cause.text })
 }
 
-// drain writes lines until none is due, or the cap is reached.
-func (t *throttle) drain() {
-	f, ok := t.next()
-	defer func() {
-		if ok { // the handler called runtime.Goexit
-			t.drain()
-		}
-	}()
-	for ; ok; f, ok = t.next() {
-		t.write(f)
-	}
-}
-
-// next takes the next line. The source that was printed longest ago goes first, and among those that never were, the
-// one that failed last. A source's causes take turns too.
-func (t *throttle) next() (line failure, ok bool) {
+// next takes the next line, if there is one. The source that was printed longest ago goes first, and among those that
+// never were, the one that failed last. A source's causes take turns too.
+func (t *throttle) next() *failure {
 	mu.Lock()
 	defer mu.Unlock()
 	now := time.Now()
 	var best *failure
+	var source *history // of best
 	for s, h := range t.sources {
 		h.failures = slices.DeleteFunc(h.failures, func(f *failure) bool { return now.Sub(f.seen) > maxIdle })
+		i := slices.IndexFunc(h.failures, func(f *failure) bool { return t.allows(f, now) })
 		if len(h.failures) == 0 {
 			delete(t.sources, s)
-		}
-		var first *failure
-		for _, f := range h.failures {
-			if f.due() && t.hasRoom(f, now) && (first == nil || f.since.Before(first.since)) {
-				first = f
-			}
-		}
-		if first != nil && (best == nil || cmp.Or(h.turn-t.sources[best.source].turn, best.seen.Compare(first.seen)) < 0) {
-			best = first
+		} else if i >= 0 && (best == nil || cmp.Or(h.printed.Compare(source.printed), best.seen.Compare(h.failures[i].seen)) < 0) {
+			best, source = h.failures[i], h
 		}
 	}
 	if t.writing = best != nil; !t.writing {
-		return line, false
+		return nil
 	}
-	t.lines++
-	best.printed, best.since, t.sources[best.source].turn = now, now, t.lines
-	line, best.count = *best, 0
+	best.printed, source.printed = now, now
+	source.remove(best)
+	source.failures = append(source.failures, best)
+	line := *best
+	best.count = 0
 	t.recent = append(t.recent, line)
-	return line, true
+	return &line
 }
 
 // Reset forgets the earlier lines, for tests.

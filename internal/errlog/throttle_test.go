@@ -136,12 +136,12 @@ func TestAfterOutage(t *testing.T) {
 		}
 		time.Sleep(interval)
 		failCache(-1, io.EOF)
-		time.Sleep(time.Hour)
+		time.Sleep(2 * maxIdle)
 		failCache(5, io.EOF)
 	})
 	assert.Len(t, entries, 7)
 	assert.Equal(t, "-1", entries[3]["component"])
-	assert.Equal(t, entry{"level": "WARN", "msg": "lru: failed", "component": "5", "cause": "EOF", "count": "1"}, entries[6])
+	assert.Equal(t, entry{"level": "WARN", "msg": "lru: failed", "component": "5", "cause": "EOF", "count": "2"}, entries[6])
 	for _, throttle := range throttles {
 		assert.Len(t, throttle.sources, 1)
 	}
@@ -153,4 +153,43 @@ func TestCapWithRandomFailures(t *testing.T) {
 		every(10*time.Millisecond, 100*time.Second, func(int) { failCache(random.IntN(50), Text(strconv.Itoa(random.IntN(50)))) })
 	})
 	assert.Len(t, entries, 10*maxLines)
+}
+
+// The sources fail in the same order each time, so the first ones always find room.
+func TestInfrequentSourcesTakeTurns(t *testing.T) {
+	for _, period := range []time.Duration{30 * time.Second, 2 * time.Minute, 30 * time.Minute} {
+		entries := entriesOf(t, func() {
+			every(period, 10*period, func(int) {
+				for i := range 2 * 8 {
+					failCache(i/2, io.EOF)
+				}
+			})
+		})
+		assert.Len(t, tally(entries, "component"), 8, "every %v", period)
+	}
+}
+
+func TestSourcesWithChangingCausesTakeTurns(t *testing.T) {
+	entries := entriesOf(t, func() {
+		every(100*time.Millisecond, time.Minute, func(tick int) {
+			for i := range 10 {
+				failCache(i, Text(strconv.Itoa(tick)))
+			}
+		})
+	})
+	assert.Len(t, tally(entries, "component"), 10)
+}
+
+// The sources that an ended outage left waiting do not take a later outage's lines.
+func TestSecondOutage(t *testing.T) {
+	entries := entriesOf(t, func() {
+		for i := range 1000 {
+			failCache(i, io.EOF)
+		}
+		time.Sleep(2 * time.Minute)
+		for i := range 3 {
+			failCache(i, io.EOF)
+		}
+	})
+	assert.Equal(t, map[string]int{"0": 2, "1": 2, "2": 2}, tally(entries, "component"))
 }
