@@ -159,6 +159,10 @@ func TestLogOfHealthyCluster(t *testing.T) {
 				all[i] = start(name)
 			}
 			time.Sleep(time.Minute)
+			stop(all[1]) // again, over five minutes after its first restart began
+			time.Sleep(2 * time.Minute)
+			all[1] = start("b")
+			time.Sleep(time.Minute)
 			requireView(t, "abc", all...)
 			for _, p := range all {
 				stop(p)
