@@ -35,9 +35,10 @@ type Index interface {
 	Key(ctx context.Context, position uint64) (key string, ok bool, err error)
 }
 
-// WithAntiEntropy lets a [Handler] repair its replica, and keeps an empty replica from answering reads. While
-// the marker file at path exists, the node accepts writes, but responds to a read with status 503 until it has
-// copied the key from the other owners. NewHandler creates the marker if index is empty.
+// WithAntiEntropy lets a [Handler] repair its replica, and keeps an empty replica from answering reads. While the
+// marker file at path exists, the node accepts writes, but responds to a read with status 503 until it has copied
+// the key from all the other owners. NewHandler creates the marker if index is empty, so a new cluster serves a
+// key's reads only once all of its owners have started.
 //
 // Pass this option on every node, run [AntiEntropy], and call NewHandler before the store accepts any row. A key's
 // owners must be the first n nodes, at least 2, that r's AppendOwnersString returns. Put path in a durable
