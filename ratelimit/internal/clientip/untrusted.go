@@ -24,7 +24,8 @@ func (c *ProxyCheck) Rejected(pkg, keyFunc string, peer netip.Addr, key string, 
 	if !strings.HasSuffix(":"+key, ":"+own) && !strings.Contains(key, strconv.Itoa(len(own))+":"+own) { // as in "ip:"+own, or a part of Join
 		return
 	}
-	trusted := []netip.Prefix{netip.PrefixFrom(peer, peer.BitLen())}
+	// Take the leftmost address, which middleware may have copied to the peer's.
+	trusted := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
 	for _, header := range [...]string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "Cf-Connecting-Ip", "True-Client-Ip"} {
 		client, _ := resolveClient(peer, header, values(header), trusted) // peer, if the header is missing or malformed
 		if client != peer && string(keys.AppendKey(nil, client)) != own && !c.logged.Swap(true) {
