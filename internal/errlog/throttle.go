@@ -74,6 +74,9 @@ func record(k kind, s Source, c cause, n int) *throttle {
 		h.failures = append(h.failures, &failure{source: s, seen: now})
 	}
 	f := h.failures[i]
+	if now.Sub(f.seen) > maxIdle {
+		*f = failure{source: s, seen: now}
+	}
 	f.gap = max(f.gap, now.Sub(f.seen))
 	f.cause, f.seen, t.latest = c, now, now
 	f.count += n

@@ -141,7 +141,7 @@ func TestAfterOutage(t *testing.T) {
 	})
 	assert.Len(t, entries, 7)
 	assert.Equal(t, "-1", entries[3]["component"])
-	assert.Equal(t, entry{"level": "WARN", "msg": "lru: failed", "component": "5", "cause": "EOF", "count": "2"}, entries[6])
+	assert.Equal(t, entry{"level": "WARN", "msg": "lru: failed", "component": "5", "cause": "EOF", "count": "1"}, entries[6])
 	for _, throttle := range throttles {
 		assert.Len(t, throttle.sources, 1)
 	}
