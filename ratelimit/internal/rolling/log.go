@@ -167,17 +167,19 @@ func addToTotals(entries []entry, n int64) {
 	}
 }
 
-// trim marks the entries at or before t as expired, and releases an array that has become much too large.
-// The scan passes each entry only once, and usually ends within a step or two.
+// trim marks the entries at or before t as expired. The scan passes each entry only once, and usually ends
+// within a step or two.
 func (l *log) trim(t int64) {
 	for l.expired < len(l.entries) && l.entries[l.expired].at <= t {
 		l.expired++
 	}
-	if live := l.entries[l.expired:]; cap(l.entries) > 4*len(live)+16 {
-		l.flatten()
-		l.entries = append([]entry(nil), live...)
-		l.expired = 0
-	}
+}
+
+// shrink moves the unexpired entries to an array that fits them.
+func (l *log) shrink() {
+	l.flatten()
+	l.entries = append([]entry(nil), l.entries[l.expired:]...)
+	l.expired = 0
 }
 
 // check validates the newest entries. Checking all of them would make a long log quadratic.

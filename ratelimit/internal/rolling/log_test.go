@@ -35,6 +35,9 @@ func TestLongLogMatchesReference(t *testing.T) {
 				expired := 1 + rnd.IntN(len(events))/(1+rnd.IntN(4))
 				l.trim(l.entries[l.expired+expired-1].at)
 				events = events[expired:]
+				if rnd.IntN(4) == 0 {
+					l.shrink()
+				}
 			case op < 24:
 				n := rnd.Int64N(1 << rnd.IntN(16))
 				l.removeNewest(n)
