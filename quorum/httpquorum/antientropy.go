@@ -51,7 +51,7 @@ type Index interface {
 // https://github.com/distkit/distkit/blob/main/docs/quorum.md#repair-replicas.
 func WithAntiEntropy(index Index, r *ring.Live, n int, path string) Option {
 	return func(cfg *config) {
-		cfg.newRepairer = func(h *Handler) (repairer, error) { return newReplica(h, index, r, n, path) }
+		cfg.newRepairer = new(func(h *Handler) (repairer, error) { return newReplica(h, index, r, n, path) })
 		cfg.given.Note(optAntiEntropy)
 		if index == nil || r == nil {
 			cfg.given.Fail("index is %T and ring is %p, want both to be non-nil", index, r)
