@@ -227,7 +227,7 @@ func (m *redisCacheModel) checkError(err error) {
 		return
 	}
 	otherCodec := errors.Is(err, redislru.ErrCodec) && len(m.deployed.distinct("WithCodec")) > 1
-	otherKeys := strings.Contains(err.Error(), "the same key type") && (len(m.deployed.distinct("key")) > 1 || slices.Contains(m.deployed.distinct("constructor"), "NewShared"))
+	otherKeys := strings.Contains(err.Error(), "every write empties the cache") && (len(m.deployed.distinct("key")) > 1 || slices.Contains(m.deployed.distinct("constructor"), "NewShared"))
 	_, repeated := m.reported.LoadOrStore(fmt.Sprint(m.oldest, m.newest(), err), true)
 	switch {
 	case !otherCodec && !otherKeys:
