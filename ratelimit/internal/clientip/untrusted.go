@@ -27,7 +27,7 @@ func (c *ProxyCheck) Rejected(pkg, keyFunc string, peer netip.Addr, key string, 
 	// Take the leftmost address, which middleware may have copied to the peer's.
 	trusted := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
 	for _, header := range [...]string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "Cf-Connecting-Ip", "True-Client-Ip"} {
-		client, _ := resolveClient(peer, header, values(header), trusted) // peer, if the header is missing or malformed
+		client, _ := resolveClient(peer, header, values(header), trusted) // peer, if the header is missing
 		if client != peer && string(keys.AppendKey(nil, client)) != own && !c.logged.Swap(true) {
 			errlog.Print(fmt.Sprint(pkg, ": peer ", peer), "all clients behind a proxy share one limit", errlog.Text("the key ignores this peer's forwarding header; "+
 				"if it is your proxy, pass its subnet to "+keyFunc+", or use KeyByClientIP for a header other than X-Forwarded-For"))
