@@ -453,19 +453,22 @@ func TestEndOfRollout(t *testing.T) {
 func TestBatchOfDifferentShapes(t *testing.T) {
 	t.Parallel()
 	server := startRedis(t)
-	s := newSite(t, server.client(), false)
-	text, plain := withMarshaledKey.start(s), withPageKey.start(s)
-	text.stop()
-	plain.stop()
+	// Even a closed cache can have a check in flight, which would restore the epoch key, so start none.
+	client := server.client()
+	text, plain := must(newServer(client, cacheName, longTimeout)), must(newServer(client, cacheName, longTimeout))
+	defer text.stop()
+	defer plain.stop()
+	text.setKeyType[string](new(config))
+	plain.setKeyType[pageKey](new(config))
 	for range 10 { // the order of a batch's script calls is random
-		server.do("XADD", text.link.server.logKey, "MAXLEN", 1, "*", "v", plain.link.server.version, "key", "Page=0")
-		calls := [][]*request{{text.link.server.appendRequest("acme 1", withValues)}, {plain.link.server.appendRequest("Page=1", withValues)}}
-		hub := plain.link.server.hub
-		sender{hub.client, &hub.scripts}.sendAppends(t.Context(), nil, slices.Clone(calls))
+		server.do("SET", text.epochKey, "-")
+		server.do("XADD", text.logKey, "MAXLEN", 1, "*", "v", plain.version, "key", "Page=0")
+		calls := [][]*request{{text.appendRequest("acme 1", withValues)}, {plain.appendRequest("Page=1", withValues)}}
+		sender{plain.hub.client, &plain.hub.scripts}.sendAppends(t.Context(), nil, slices.Clone(calls))
 		require.NoError(t, calls[0][0].Err)
 		require.NoError(t, calls[1][0].Err)
-		assert.Zero(t, server.do("EXISTS", text.link.server.epochKey))
-		for _, m := range must(server.admin.XRange(t.Context(), text.link.server.logKey, "-", "+").Result()) {
+		assert.Zero(t, server.do("EXISTS", text.epochKey))
+		for _, m := range must(server.admin.XRange(t.Context(), text.logKey, "-", "+").Result()) {
 			key, _ := m.Values["key"].(string)
 			assert.Equal(t, strings.HasPrefix(key, "Page="), m.Values["v"] != textVersion, "entry %v", m.Values)
 		}
