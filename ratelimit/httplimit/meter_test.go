@@ -143,21 +143,23 @@ func TestMeterSettles(t *testing.T) {
 }
 
 func TestSettlementAfterClientDisconnect(t *testing.T) {
-	m := newMeteredService(t)
-	server := httptest.NewTestServer(t, m.handler(t, func(w http.ResponseWriter, r *http.Request) {
-		reportCost(t, 4000)(w, r)
-		io.WriteString(w, "first chunk")
-		assert.NoError(t, http.NewResponseController(w).Flush())
-		<-r.Context().Done()
-	}))
-	resp, err := server.Client().Get("http://example.com/alice")
-	require.NoError(t, err)
-	assert.Equal(t, int64(1), m.used("alice")[1], "the stream should hold its slot")
-	resp.Body.Close()
-	server.Close() // waits for the handler
-	assert.Zero(t, m.used("alice")[1])
-	assert.Equal(t, int64(4000), m.used("alice")[3])
-	assert.Empty(t, m.errs)
+	synctest.Test(t, func(t *testing.T) {
+		m := newMeteredService(t)
+		server := httptest.NewTestServer(t, m.handler(t, func(w http.ResponseWriter, r *http.Request) {
+			reportCost(t, 4000)(w, r)
+			io.WriteString(w, "first chunk")
+			assert.NoError(t, http.NewResponseController(w).Flush())
+			<-r.Context().Done()
+		}))
+		resp, err := server.Client().Get("http://example.com/alice")
+		require.NoError(t, err)
+		assert.Equal(t, int64(1), m.used("alice")[1], "the stream should hold its slot")
+		resp.Body.Close()
+		server.Close() // waits for the handler
+		assert.Zero(t, m.used("alice")[1])
+		assert.Equal(t, int64(4000), m.used("alice")[3])
+		assert.Empty(t, m.errs)
+	})
 }
 
 func TestSettlementAfterPeriodEnds(t *testing.T) {
