@@ -174,9 +174,9 @@ func TestRestart(t *testing.T) {
 	for range 2 {
 		awaitFlushes()
 		before := failedReads.Load()
-		s.crash()
+		s.Crash()
 		eventually(t, "reads fail", func() bool { return failedReads.Load() > before+10 })
-		s.start(t)
+		s.Start(t)
 	}
 	awaitFlushes()
 	stop()

@@ -23,12 +23,12 @@ func NewDatabase(t *testing.T, statements string) (dsn string) {
 func StartStandby(t *testing.T, dsn string) (standbyDSN string, failOver func()) {
 	primary := sharedServer(t)
 	standby := primary.startStandby(t)
-	return strings.Replace(dsn, primary.dir, standby.dir, 1), func() {
-		primary.crash()
+	return strings.Replace(dsn, primary.Dir, standby.Dir, 1), func() {
+		primary.Crash()
 		standby.promote(t)
 	}
 }
 
-func CrashServer(t *testing.T)                { sharedServer(t).crash() }
+func CrashServer(t *testing.T)                { sharedServer(t).Crash() }
 func RestartServer(t *testing.T)              { sharedServer(t) }
 func StartRedis(t *testing.T) (socket string) { return sharedServer(t).startRedis(t) }

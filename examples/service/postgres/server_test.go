@@ -5,18 +5,14 @@ package postgres
 import (
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
-	"os/user"
-	"path/filepath"
 	"regexp"
-	"strconv"
-	"syscall"
 	"testing"
 	"time"
 	"uuid"
 
+	"github.com/distkit/distkit/examples/service/internal/servertest"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
@@ -25,13 +21,10 @@ import (
 // patience bounds waits for events that take well under a second on an idle machine.
 const patience = time.Minute
 
-// server is a PostgreSQL server that listens only on a Unix socket in its temporary directory.
+// server is a PostgreSQL server that has one schema per test.
 type server struct {
-	bin, dir string
-	owner    *syscall.Credential // nil unless the tests run as root, which PostgreSQL rejects
-	process  *exec.Cmd
-	input    io.Closer // closing it stops the server
-	schemas  int
+	*servertest.Postgres
+	schemas int
 }
 
 // lookPath finds a server program, or skips the test.
@@ -50,8 +43,7 @@ var shared *server
 func TestMain(m *testing.M) {
 	defer func() {
 		if shared != nil {
-			shared.crash()
-			os.RemoveAll(shared.dir)
+			shared.Remove()
 		}
 	}()
 	m.Run()
@@ -59,66 +51,12 @@ func TestMain(m *testing.M) {
 
 // sharedServer returns the running server, or skips the test if PostgreSQL is not installed.
 func sharedServer(t *testing.T) *server {
-	program := lookPath(t, "postgres")
+	lookPath(t, "postgres")
 	if shared == nil {
-		// t.TempDir is too long for a socket's path, and only its owner can enter its parent.
-		shared = &server{bin: filepath.Dir(must(filepath.EvalSymlinks(program))), dir: must(os.MkdirTemp("", "pg"))}
-		shared.init(t)
+		shared = &server{Postgres: servertest.NewPostgres(t)}
 	}
-	if shared.process == nil {
-		shared.start(t)
-	}
+	shared.Start(t)
 	return shared
-}
-
-// init creates the data directory.
-func (s *server) init(t *testing.T) {
-	if os.Geteuid() == 0 {
-		nobody := must(user.Lookup("nobody"))
-		uid, gid := must(strconv.Atoi(nobody.Uid)), must(strconv.Atoi(nobody.Gid))
-		s.owner = &syscall.Credential{Uid: uint32(uid), Gid: uint32(gid)}
-		require.NoError(t, os.Chown(s.dir, uid, gid))
-	}
-	out, err := s.command(filepath.Join(s.bin, "initdb"), "-D", "data", "-U", "test", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync").CombinedOutput()
-	require.NoError(t, err, "%s", out)
-}
-
-func (s *server) command(program string, args ...string) *exec.Cmd {
-	cmd := exec.Command(program, args...)
-	cmd.Dir = s.dir
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: s.owner}
-	return cmd
-}
-
-// start runs the server and waits until it accepts connections. It disables fsync, which only matters
-// if the whole machine crashes.
-func (s *server) start(t *testing.T) {
-	// The shell stops the server when its input closes, which also happens if the tests panic.
-	s.process = s.command("sh", "-c", `"$0" -D data -k "$1" -p 5432 -h '' -F 2>> log & read x; kill -QUIT $!; wait`, filepath.Join(s.bin, "postgres"), s.dir)
-	s.input = must(s.process.StdinPipe())
-	require.NoError(t, s.process.Start())
-	defer func() {
-		if t.Failed() {
-			t.Logf("server log:\n%s", must(os.ReadFile(filepath.Join(s.dir, "log"))))
-		}
-	}()
-	eventually(t, "the server accepts connections", func() bool {
-		conn, err := pgx.Connect(t.Context(), s.dsn())
-		return err == nil && conn.Close(t.Context()) == nil
-	})
-}
-
-// crash stops the server without a checkpoint, and drops its connections.
-func (s *server) crash() {
-	if s.process != nil {
-		s.input.Close()
-		_ = s.process.Wait() // fails if the server had already exited
-		s.process = nil
-	}
-}
-
-func (s *server) dsn() string {
-	return fmt.Sprintf("host='%s' port=5432 user=test dbname=postgres sslmode=disable", s.dir)
 }
 
 // database is a schema with an empty accounts table.
@@ -132,7 +70,7 @@ type database struct {
 func (s *server) newDatabase(t *testing.T) *database {
 	s.schemas++
 	schema := fmt.Sprint("test", s.schemas)
-	db := &database{t: t, dsn: s.dsn() + " search_path=" + schema}
+	db := &database{t: t, dsn: s.DSN() + " search_path=" + schema}
 	db.admin = db.pool(4)
 	db.exec("CREATE SCHEMA " + schema)
 	db.exec(string(regexp.MustCompile(`CREATE TABLE .*`).Find(must(os.ReadFile("store.go")))))

@@ -21,8 +21,8 @@ import (
 
 // startRedis starts a Redis server next to s, and returns the path of its socket.
 func (s *server) startRedis(t *testing.T) (socket string) {
-	socket = filepath.Join(must(os.MkdirTemp(s.dir, "")), "redis")
-	cmd := exec.Command(lookPath(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--dir", s.dir, "--save", "")
+	socket = filepath.Join(must(os.MkdirTemp(s.Dir, "")), "redis")
+	cmd := exec.Command(lookPath(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--dir", s.Dir, "--save", "")
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		assert.NoError(t, cmd.Process.Kill())

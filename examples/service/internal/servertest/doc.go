@@ -1,0 +1,2 @@
+// Package servertest runs real servers for this module's tests.
+package servertest
