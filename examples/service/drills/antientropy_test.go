@@ -1,0 +1,62 @@
+//go:build linux
+
+package drills
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/distkit/distkit/ring"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// This test checks the guarantee in docs/quorum.md#repair-replicas. Each write reaches only W owners, so
+// losing a node's rows, or moving its keys, leaves many values with a single copy.
+func TestAntiEntropy(t *testing.T) {
+	beginDrill(t)
+	c := newCluster(t, startPostgres(t))
+	db := must(pgxpool.New(t.Context(), c.dsns["a"]))
+	defer db.Close()
+	c.startNginx()
+	c.start("a", "b", "c")
+	c.awaitSettled()
+	w := startWorkload(c)
+	verify := func(change string) {
+		c.awaitSettled()
+		acked := w.endGracePeriod()
+		w.awaitProgress(200)
+		t.Logf("after %s: %d writes acknowledged, %d reads checked", change, len(acked), w.reads.Load())
+		assert.Zero(t, w.wrongReads.Swap(0), "wrong reads after %s", change)
+		assert.Zero(t, countMissingCopies(c, db, acked), "acknowledged writes on fewer than W owners after %s", change)
+	}
+	w.awaitProgress(1000)
+
+	w.change(func() { kill(t, c.nodes["b"].cmd) })
+	w.awaitProgress(50)
+	must(db.Exec(t.Context(), "DROP TABLE b"))
+	c.start("b")
+	verify("wiping b")
+
+	w.change(func() { c.start("d") })
+	verify("adding d")
+}
+
+// countMissingCopies counts the writes that some read quorum would miss. It reads the tables directly.
+func countMissingCopies(c *cluster, db *pgxpool.Pool, writes []write) (missing int) {
+	var placement ring.Live
+	tables := map[string]map[string]string{}
+	for name := range c.nodes {
+		require.NoError(c.t, placement.Add(ring.Node{ID: name, Weight: 1}))
+		tables[name] = readRows(c.t.Context(), db, name)
+	}
+	for _, w := range writes {
+		owners := placement.Load().AppendOwnersString(nil, w.key, replicas)
+		holders := slices.DeleteFunc(owners, func(name string) bool { return !w.visibleIn(tables[name][w.key]) })
+		if len(holders) < writeQuorum {
+			missing++
+		}
+	}
+	return missing
+}

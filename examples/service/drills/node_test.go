@@ -1,0 +1,102 @@
+//go:build linux
+
+package drills
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/distkit/distkit"
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/quorum/gossip"
+	"github.com/distkit/distkit/quorum/httpgossip"
+	"github.com/distkit/distkit/quorum/httpquorum"
+	"github.com/distkit/distkit/ring"
+)
+
+const replicas, readQuorum, writeQuorum = 3, 2, 2
+
+// runNode runs a member of a replicated store, which is both a replica and a coordinator.
+func runNode(c config) {
+	ctx := context.Background()
+	clusterSecret := must(distkit.ParseSecret(secret + "81884c7d659a2feaa0c55ad015"))
+	live := ring.NewLive(nil)
+	rows := openTable(ctx, c.DSN, c.Name, live.Load())
+	replica := must(httpquorum.NewHandler(c.Name, rows, nil, httpquorum.WithSecret(clusterSecret),
+		httpquorum.WithAntiEntropy(rows, live, replicas, filepath.Join(c.Dir, "refilling"))))
+
+	members := must(gossip.New(c.Name))
+	gossiper := must(httpgossip.New(members, c.URL+"/gossip", []string{withCredentials(c.Seed + "/gossip")},
+		httpgossip.WithSecret(clusterSecret), httpgossip.WithStateFile(filepath.Join(c.Dir, "members"))))
+	check(members.Join(c.Name, 1, ""))
+
+	http.Handle("/replica", replica)
+	http.Handle("/gossip", gossiper)
+	http.HandleFunc("/members", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, live.Load().Len()) })
+	http.HandleFunc("/settled", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, replica.Settled()) })
+	listener := must(net.Listen("tcp", c.Addr))
+	go func() { check(http.Serve(listener, nil)) }()
+	must(gossiper.Start(ctx))
+
+	client := must(httpquorum.NewClient(func(node string) string {
+		return withCredentials(strings.TrimSuffix(members.State(node).Address, "/gossip") + "/replica")
+	}, httpquorum.WithSecret(clusterSecret)))
+	serveKeys(must(quorum.New(replicas, readQuorum, writeQuorum, quorum.WithHealth(members.Up))), client, live)
+	// With this interval, only a start or a ring change repairs a row, so a routine round cannot hide a bad refill.
+	go func() { check(httpquorum.AntiEntropy(ctx, client, replica, time.Hour)) }()
+
+	for states := range members.Watch(ctx) {
+		var nodes []ring.Node
+		for name, state := range states {
+			nodes = append(nodes, ring.Node{ID: name, Weight: state.Weight, Zone: state.Zone})
+		}
+		check(live.Set(nodes...))
+	}
+}
+
+// serveKeys serves quorum reads and writes. An absent key reads as an empty body.
+func serveKeys(c *quorum.Coordinator, client *httpquorum.Client, live *ring.Live) {
+	http.HandleFunc("GET /keys/{key}", func(w http.ResponseWriter, r *http.Request) {
+		key := r.PathValue("key")
+		newer := func(a, b []byte) []byte { return []byte(max(string(a), string(b))) }
+		result, err := quorum.Read(r.Context(), c, live.Load().AppendOwnersString(nil, key, replicas), client.Read(key, newer))
+		respond(w, string(result.Value), err)
+	})
+	// With ?drop=i, the write never reaches the owner with index i.
+	http.HandleFunc("PUT /keys/{key}", func(w http.ResponseWriter, r *http.Request) {
+		key := r.PathValue("key")
+		owners := live.Load().AppendOwnersString(nil, key, replicas)
+		op := client.Write(key, must(io.ReadAll(r.Body)))
+		if i, err := strconv.Atoi(r.URL.Query().Get("drop")); err == nil && i < len(owners) {
+			send := op.Call
+			op.Call = func(ctx context.Context, t quorum.Target) error {
+				if t.Node == owners[i] {
+					return errors.New("dropped")
+				}
+				return send(ctx, t)
+			}
+		}
+		_, err := quorum.Write(r.Context(), c, owners, op)
+		respond(w, "", err)
+	})
+}
+
+func respond(w http.ResponseWriter, body string, err error) {
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprint(w, body)
+}
+
+func withCredentials(url string) string {
+	return strings.Replace(url, "://", "://user:"+secret+"@", 1) + "?token=" + secret
+}
