@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
+	"math/big"
+	"net/netip"
 	"reflect"
 	"strconv"
 	"testing"
@@ -56,6 +58,41 @@ func TestTypeGainsMarshaler(t *testing.T) {
 	assertMiss(t, struct{ Price int }{2000}, struct{ Price streamedCents }{2000})
 	assertMiss(t, 2000, appendedCents(2000))
 	assertMiss(t, map[int]bool{2000: true}, map[appendedCents]bool{2000: true})
+}
+
+// marshaledCents encodes cents as cents. migratedCents keeps that method, but MarshalJSONTo takes precedence.
+type (
+	marshaledCents int
+	migratedCents  int
+)
+
+func (c marshaledCents) MarshalJSON() ([]byte, error) { return json.Marshal(int(c)) }
+func (c migratedCents) MarshalJSON() ([]byte, error)  { return json.Marshal(int(c)) }
+
+func (c *migratedCents) MarshalJSONTo(enc *jsontext.Encoder) error {
+	return (*streamedCents)(c).MarshalJSONTo(enc)
+}
+
+func (c *migratedCents) UnmarshalJSONFrom(dec *jsontext.Decoder) error {
+	return (*streamedCents)(c).UnmarshalJSONFrom(dec)
+}
+
+func TestTypeChangesMarshaler(t *testing.T) {
+	assertMiss(t, marshaledCents(2000), streamedCents(2000))
+	assertMiss(t, marshaledCents(2000), migratedCents(2000))
+	assertMiss(t, marshaledCents(2000), appendedCents(2000))
+	assertMiss(t, appendedCents(2000), streamedCents(2000))
+}
+
+// These types have AppendText beside an older method. The hash is the one that 1ba1ebd4 stores.
+func TestStandardTypesKeepHash(t *testing.T) {
+	type value struct {
+		At   time.Time
+		Addr netip.Addr
+		Sum  big.Int
+		Raw  json.RawMessage
+	}
+	assert.Equal(t, "34007415d6f912ea", shapeHash(reflect.TypeFor[value]()))
 }
 
 // json.Number has gained MarshalJSONTo without a change of encoding.
