@@ -253,6 +253,30 @@ func TestCloseWithRejectedRows(t *testing.T) {
 	}
 }
 
+// The single rows that tell bad rows from an outage must be tried again if a real outage fails the first ones.
+func TestCloseWithRejectedRowsAndOutage(t *testing.T) {
+	const rows, every = 2000, 20
+	for _, outage := range []time.Duration{200 * time.Millisecond, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			s, recovered := newFakeStore(t, nil), time.Now().Add(outage)
+			s.latency = time.Millisecond
+			s.beforeCall = func(_ context.Context, _ string, key int) error {
+				if time.Now().Before(recovered) {
+					return errDown
+				}
+				return map[int]error{0: errors.New("violates a check constraint")}[key%every]
+			}
+			c := newBacked(t, 10*rows, fakeBatchStore{s}, lru.Backing[int]{Writes: lru.WriteBehind, MaxSaves: 1, OnError: func(int, error) {}})
+			for key := range rows {
+				require.NoError(t, c.Set(t.Context(), key, 1))
+			}
+			require.Error(t, c.Close(timeoutCtx(t, 10*time.Second)))
+			assert.EqualValues(t, rows/every, c.Stats().Dirty, outage)
+			time.Sleep(time.Second) // for a save that Close interrupted
+		})
+	}
+}
+
 // While a shard is down, its rows look like bad ones. Close must still save them in full batches.
 func TestCloseAfterShardOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
