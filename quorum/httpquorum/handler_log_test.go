@@ -57,11 +57,11 @@ func TestLogOfFailingStore(t *testing.T) {
 
 		"invalid write":           {fail(quorum.Permanent(errors.New(private))), nil, "b", ""},
 		"another caller canceled": {fail(context.Canceled), nil, "b", ""},
-		"caller's deadline": {func(ctx context.Context) ([]byte, error) {
+		"hung until the deadline": {func(ctx context.Context) ([]byte, error) {
 			deadline, _ := ctx.Deadline()
 			time.Sleep(time.Until(deadline)) // like a socket's deadline, this can come before ctx is done
 			return nil, os.ErrDeadlineExceeded
-		}, nil, "b", ""},
+		}, nil, "b", "the store did not respond within 1s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			logged := logtest.Capture(t)
@@ -78,19 +78,28 @@ func TestLogOfFailingStore(t *testing.T) {
 	}
 }
 
-func TestLogOfCanceledCaller(t *testing.T) {
-	logged := logtest.Capture(t)
-	synctest.Test(t, func(t *testing.T) {
-		h, err := httpquorum.NewHandler("b", funcStore{func(ctx context.Context) ([]byte, error) {
-			<-ctx.Done()
-			return nil, errors.New("the driver's own error for a canceled query")
-		}}, nil, unauthenticated)
-		require.NoError(t, err)
-		ctx, cancel := context.WithCancel(t.Context())
-		time.AfterFunc(time.Second, cancel)
-		require.ErrorIs(t, privateClient(t, h).Put(ctx, at("b", "b"), private, nil), context.Canceled)
-	})
-	require.Empty(t, logged.Brief())
+// A call that ends with its caller is the store's failure only if it has run for longer than a healthy store's do.
+func TestLogOfImpatientCaller(t *testing.T) {
+	const hung = "httpquorum: node b: the store failed: the store did not respond within 1s\n"
+	for patience, want := range map[time.Duration]string{900 * time.Millisecond: "", 1100 * time.Millisecond: hung} {
+		for _, hasDeadline := range []bool{false, true} {
+			t.Run(fmt.Sprint(patience, " ", hasDeadline), func(t *testing.T) {
+				logged := logtest.Capture(t)
+				synctest.Test(t, func(t *testing.T) {
+					h, err := httpquorum.NewHandler("b", funcStore{func(ctx context.Context) ([]byte, error) {
+						<-ctx.Done()
+						return nil, errors.New("the driver's own error for a canceled query")
+					}}, nil, unauthenticated)
+					require.NoError(t, err)
+					ctx, cancel := context.WithTimeout(t.Context(), map[bool]time.Duration{true: patience, false: time.Hour}[hasDeadline])
+					time.AfterFunc(patience, cancel)
+					require.Error(t, privateClient(t, h).Put(ctx, at("b", "b"), private, nil))
+					synctest.Wait()
+				})
+				require.Equal(t, want, logged.Brief())
+			})
+		}
+	}
 }
 
 func TestLogOfPanickingStore(t *testing.T) {

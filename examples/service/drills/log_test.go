@@ -87,8 +87,8 @@ func TestStoreLog(t *testing.T) {
 		"database killed": {crashDatabase, 0, map[string][]line{
 			"c": {{"httpquorum: the store failed", "node c", noDatabase}},
 		}},
-		"database paused": {pauseDatabase, 5 * time.Minute, map[string][]line{
-			"a": {{missing, "node c", deadline}},
+		"database paused": {pauseDatabase, 0, map[string][]line{
+			"c": {{"httpquorum: the store failed", "node c", "did not respond"}},
 		}},
 		"node killed": {killProcess, 6 * time.Minute, map[string][]line{
 			"a": {{down, "node a calling c", refused}, {missing, "node c", "node is down"}},
