@@ -20,9 +20,10 @@ import (
 
 // Index lists a [Store]'s rows, including tombstones, for [WithAntiEntropy].
 //
-// Build the tree from all the rows before calling [NewHandler]. In Store.Put, once the row is durable and before
-// returning, call [merkle.Tree.PutString] with the value that the store now holds, or with a version that identifies
-// it. Update a key's entry in the order in which its writes took effect, and delete it when you purge the row.
+// Create a tree with [merkle.NewTree], and add all the rows before calling [NewHandler]. In Store.Put, once the row is
+// durable and before returning, call [merkle.Tree.PutString] with the value that the store now holds, or with a version
+// that identifies it. Do so even if the store kept its old value, but not after an error. Update a key's entry in the
+// order in which its writes took effect, and delete it when you purge the row.
 //
 // Keys with the same position are repaired as one row, so give the ring and the tree a secret if untrusted
 // clients choose the keys.
@@ -31,7 +32,7 @@ type Index interface {
 	// guards the tree. If the ring has a secret, the tree needs the same one.
 	Snapshot() *merkle.Tree
 	// Key returns the key of the row at position, which is the key's [ring.Ring.HashString]. ok is false
-	// if there is no such row.
+	// if there is no such row. Store each row's position, as in an indexed column; it does not depend on the nodes.
 	Key(ctx context.Context, position uint64) (key string, ok bool, err error)
 }
 
@@ -43,7 +44,7 @@ type Index interface {
 // Pass this option on every node, run [AntiEntropy], and call NewHandler before the store accepts any row. A key's
 // owners must be the first n nodes, at least 2, that r's AppendOwnersString returns. Put path in a durable
 // directory, such as the store's. Create an empty file there before starting a node from a backup, and delete it
-// if you have copied the node's rows by other means.
+// if you have copied the node's rows by other means. r may be empty at first, as it is until gossip starts.
 //
 // With R + W > N, W >= 2 and no sloppy quorum, you can then add empty nodes, or replace one disk whenever
 // [Handler.Settled] is true on every node. Some ring options, such as [ring.WithTolerance], rule out adding nodes
