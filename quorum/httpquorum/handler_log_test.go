@@ -102,6 +102,19 @@ func TestLogOfImpatientCaller(t *testing.T) {
 	}
 }
 
+func TestLogOfHungStoreWithShortTimeout(t *testing.T) {
+	logged := logtest.Capture(t)
+	synctest.Test(t, func(t *testing.T) {
+		h, err := httpquorum.NewHandler("b", funcStore{func(ctx context.Context) ([]byte, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}}, nil, unauthenticated, httpquorum.WithTimeout(500*time.Millisecond))
+		require.NoError(t, err)
+		require.Error(t, privateClient(t, h).Put(t.Context(), at("b", "b"), private, nil))
+	})
+	require.Equal(t, "httpquorum: node b: the store failed: the store did not respond within 250ms\n", logged.Brief())
+}
+
 func TestLogOfPanickingStore(t *testing.T) {
 	logged := logtest.Capture(t)
 	synctest.Test(t, func(t *testing.T) {
