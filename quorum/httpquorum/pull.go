@@ -129,22 +129,42 @@ func (p *puller) copyRows(ctx context.Context, peer string, positions []uint64) 
 	return skipped
 }
 
-// putAll stores rows concurrently, and stops at the first failure.
+// putAll stores rows concurrently. The store may only be busy, so after a failure, putAll continues with one
+// row at a time, until a row fails twice. It clears the value of each row that it has stored.
 func (p *puller) putAll(ctx context.Context, peer string, rows []row) error {
-	ctx, fail := context.WithCancelCause(ctx)
-	defer fail(nil)
+	put := func(ctx context.Context, r *row) error {
+		err := ctx.Err()
+		if err == nil {
+			err = p.guard(func() error { return p.put(ctx, peer, *r) })
+		}
+		if err == nil {
+			r.value = nil
+		}
+		return err
+	}
+
+	concurrent, stop := context.WithCancel(ctx)
+	defer stop()
 	var workers sync.WaitGroup
 	for first := range min(maxPuts, len(rows)) {
 		workers.Go(func() {
-			for i := first; i < len(rows) && ctx.Err() == nil; i += maxPuts {
-				if err := p.guard(func() error { return p.put(ctx, peer, rows[i]) }); err != nil {
-					fail(err)
+			for i := first; i < len(rows); i += maxPuts {
+				if put(concurrent, &rows[i]) != nil {
+					stop()
 				}
 			}
 		})
 	}
 	workers.Wait()
-	return context.Cause(ctx)
+
+	for i := range rows {
+		if put(ctx, &rows[i]) != nil {
+			if err := put(ctx, &rows[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (p *puller) put(ctx context.Context, peer string, r row) error {

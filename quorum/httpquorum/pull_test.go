@@ -154,13 +154,44 @@ func TestPullOntoFullDisk(t *testing.T) {
 			reads += source.disk.gets.Load()
 		}
 		require.LessOrEqual(t, reads, int64(8*256))
-		require.LessOrEqual(t, node.disk.puts.Load(), int64(8*8))
+		require.LessOrEqual(t, node.disk.puts.Load(), int64(8*(8+2)), "per batch, eight concurrent calls and two retries")
 		c.requireLogged("the refill is stuck", "Store.Put failed", "no space left on device")
 
 		node.disk.beforePut(succeed)
 		c.settle()
 		require.Zero(t, c.missing("a"))
 	})
+}
+
+// Backing off after each failed Put would keep a busy store from settling for hours.
+func TestPullIntoBusyStore(t *testing.T) {
+	var calls, inFlight atomic.Int64
+	for name, isBusy := range map[string]func() bool{
+		"occasional failures": func() bool { return calls.Add(1)%50 == 0 },
+		"concurrency limit": func() bool {
+			defer inFlight.Add(-1)
+			if inFlight.Add(1) > 4 {
+				return true
+			}
+			time.Sleep(time.Millisecond)
+			return false
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStore(t, abc, func(t *testing.T, c *storeCluster) {
+				c.fill(2000, 0)
+				c.wipe("a").disk.beforePut(func(context.Context, string) error {
+					if isBusy() {
+						return errors.New("overloaded")
+					}
+					return nil
+				})
+				c.start("a")
+				synctest.Sleep(10 * time.Second)
+				require.Zero(t, c.missing("a"))
+			})
+		})
+	}
 }
 
 func TestPullSkipsRejectedRow(t *testing.T) {
