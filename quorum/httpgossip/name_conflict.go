@@ -57,11 +57,11 @@ func (c *nameConflict) observe(claim nameconflict.Claim, now time.Time, interval
 	return true
 }
 
-// err returns the error to report for the conflict.
-func (c *nameConflict) err(name string) error {
+// err returns the error to report for the conflict, with as much of the other process's address as may be shown.
+func (c *nameConflict) err(name, address string) error {
 	where := ""
-	if c.address != "" {
-		where = fmt.Sprintf(" at %.100q", c.address)
+	if address != "" {
+		where = fmt.Sprintf(" at %.100q", address)
 	}
 	lasted := c.last.Sub(c.first).Round(time.Second)
 	return fmt.Errorf("httpgossip: another process%s has used this node's name %q for %v; give each process a unique name", where, name, lasted)

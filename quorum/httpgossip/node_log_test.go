@@ -131,7 +131,8 @@ func TestLogOfNameConflict(t *testing.T) {
 		n.join(clone, "clone", []string{"a"}) // has an error handler
 		time.Sleep(80 * time.Second)
 	})
-	require.Regexp(t, `^httpgossip: node b: name conflict: httpgossip: another process at "http://clone/gossip" has used this node's name "b" for \d+s; give each process a unique name\n$`, logged.Brief())
+	require.Regexp(t, `^httpgossip: node b: name conflict: httpgossip: another process at "clone" has used this node's name "b" for \d+s; give each process a unique name\n$`,
+		logged.Brief(), "the rest of the URL can hold a credential")
 }
 
 // A first start, a rolling restart in which each node is down for a minute, a canceled Start and a shutdown are all normal.
