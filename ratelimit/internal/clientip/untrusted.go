@@ -16,7 +16,7 @@ type ProxyCheck struct{ logged atomic.Bool }
 // Rejected examines a rejected request, so that allowed requests pay nothing. It logs if the key is a private peer's own,
 // although a forwarding header, which values reads, names a client with another key. keyFunc is the function to configure.
 func (c *ProxyCheck) Rejected(pkg, keyFunc string, peer netip.Addr, key string, values func(header string) []string) {
-	if peer = normalize(peer); !peer.IsPrivate() && !peer.IsLoopback() || c.logged.Load() {
+	if peer = normalize(peer); !isInternal(peer) || c.logged.Load() {
 		return
 	}
 	keys := Finder{bits: 64}
@@ -33,4 +33,11 @@ func (c *ProxyCheck) Rejected(pkg, keyFunc string, peer netip.Addr, key string, 
 				"if it is your proxy, pass its subnet to "+keyFunc+", or use KeyByClientIP for a header other than X-Forwarded-For"))
 		}
 	}
+}
+
+// sharedSpace is the range that cloud networks use as well as the private ones (RFC 6598).
+var sharedSpace = netip.PrefixFrom(netip.AddrFrom4([4]byte{100, 64}), 10)
+
+func isInternal(a netip.Addr) bool {
+	return a.IsPrivate() || a.IsLoopback() || a.IsLinkLocalUnicast() || sharedSpace.Contains(a)
 }
