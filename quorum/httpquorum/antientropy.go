@@ -48,7 +48,7 @@ type Index interface {
 //
 // With R + W > N, W >= 2 and no sloppy quorum, you can then add empty nodes, or replace one disk whenever
 // [Handler.Settled] is true on every node. Some ring options, such as [ring.WithTolerance], rule out adding nodes
-// this way. For the guarantee and its limits, see
+// this way, and so does giving only some nodes a zone. For the guarantee and its limits, see
 // https://github.com/distkit/distkit/blob/main/docs/quorum.md#repair-replicas.
 func WithAntiEntropy(index Index, r *ring.Live, n int, path string) Option {
 	return func(cfg *config) {
@@ -74,7 +74,8 @@ func (h *Handler) Settled() bool { return h.repairer == nil || h.repairer.settle
 // Give c a [WithMaxValue] that fits every row, or h cannot settle.
 //
 // It retries failures with backoff, and logs them after ten seconds if h has not settled, or else after five
-// minutes. It skips and logs a row that Put rejects as permanent.
+// minutes. It skips and logs a row that Put rejects as permanent, so until h has settled, Put must not reject a row
+// for being old.
 //
 // AntiEntropy returns nil once ctx is done and its calls have returned. It returns an error immediately if h
 // lacks [WithAntiEntropy] or every is not positive.
