@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/distkit/distkit/internal/codec"
@@ -38,7 +39,7 @@ type puller struct {
 	wide   bool      // pulls cover all of this node's ranges, and not only those shared with the peer
 
 	turn            chan struct{} // held while pulling from a peer, and guards the next field
-	putFailingSince time.Time     // zero unless the last batch had a failed Put
+	putFailingSince time.Time     // zero unless the last batch failed
 }
 
 // pull copies the rows in ranges that differ on peer. It returns nil only if it has missed none.
@@ -118,39 +119,40 @@ func (p *puller) copyRows(ctx context.Context, peer string, positions []uint64) 
 				rows[i].value, skipped = nil, errRowNotIndexed
 			}
 		}
+		began := time.Now()
 		if err := p.putAll(ctx, peer, rows); err != nil {
+			if err = because("this node's Store.Put failed", err); ctx.Err() == nil && time.Since(began) >= p.patience {
+				p.logFailure(peer, err) // follow would wait for a second failure
+			}
 			// Keep the turn while backing off, because the other peers' rows would fail too.
 			p.putFailingSince = cmp.Or(p.putFailingSince, time.Now())
 			sleep.For(ctx, min(max(time.Since(p.putFailingSince)/2, time.Second), maxBackoff))
-			return because("this node's Store.Put failed", err)
+			return err
 		}
 		positions, p.putFailingSince = positions[len(rows):], time.Time{}
 	}
 	return skipped
 }
 
-// putAll stores rows concurrently. The store may only be busy, so after a failure, putAll continues with one
-// row at a time, until a row fails twice. It clears the value of each row that it has stored.
+// putAll stores rows concurrently, and clears the value of each row that it has stored. A store that fails may only
+// be busy, so putAll then continues with one row at a time, until a row still fails after a pause.
 func (p *puller) putAll(ctx context.Context, peer string, rows []row) error {
-	put := func(ctx context.Context, r *row) error {
-		err := ctx.Err()
-		if err == nil {
-			err = p.guard(func() error { return p.put(ctx, peer, *r) })
+	put := func(r *row) (err error) {
+		for attempt := 0; attempt < 2 && r.value != nil && ctx.Err() == nil; attempt++ {
+			if err = p.guard(func() error { return p.put(ctx, peer, *r) }); err == nil {
+				r.value = nil
+			}
 		}
-		if err == nil {
-			r.value = nil
-		}
-		return err
+		return cmp.Or(err, ctx.Err())
 	}
 
-	concurrent, stop := context.WithCancel(ctx)
-	defer stop()
+	var failed atomic.Bool
 	var workers sync.WaitGroup
 	for first := range min(maxPuts, len(rows)) {
 		workers.Go(func() {
-			for i := first; i < len(rows); i += maxPuts {
-				if put(concurrent, &rows[i]) != nil {
-					stop()
+			for i := first; i < len(rows) && !failed.Load(); i += maxPuts {
+				if put(&rows[i]) != nil {
+					failed.Store(true)
 				}
 			}
 		})
@@ -158,24 +160,23 @@ func (p *puller) putAll(ctx context.Context, peer string, rows []row) error {
 	workers.Wait()
 
 	for i := range rows {
-		if put(ctx, &rows[i]) != nil {
-			if err := put(ctx, &rows[i]); err != nil {
-				return err
-			}
+		err := put(&rows[i])
+		if err != nil && sleep.For(ctx, time.Second) {
+			err = put(&rows[i])
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
 func (p *puller) put(ctx context.Context, peer string, r row) error {
-	if r.value == nil {
-		return nil
-	}
 	defer p.watch(peer, "Store.Put").Stop()
 	ctx, cancel := context.WithTimeout(ctx, p.handler.timeout)
 	defer cancel()
 	err := p.handler.store.Put(ctx, string(r.key), slices.Clone(r.value)) // a store that keeps it must not pin the reply
-	if quorum.IsPermanent(err) {
+	if quorum.IsPermanent(err) && ctx.Err() == nil {                      // a store may mark every unknown error
 		errlog.Print(p.source, "repair skipped a row that the store rejected", err)
 		return nil
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/httpquorum"
+	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ring"
 	"github.com/stretchr/testify/require"
 )
@@ -154,7 +155,7 @@ func TestPullOntoFullDisk(t *testing.T) {
 			reads += source.disk.gets.Load()
 		}
 		require.LessOrEqual(t, reads, int64(8*256))
-		require.LessOrEqual(t, node.disk.puts.Load(), int64(8*(8+2)), "per batch, eight concurrent calls and two retries")
+		require.LessOrEqual(t, node.disk.puts.Load(), int64(8*(8+2)*2), "per batch, two calls by each of eight workers, and by two retries")
 		c.requireLogged("the refill is stuck", "Store.Put failed", "no space left on device")
 
 		node.disk.beforePut(succeed)
@@ -166,8 +167,10 @@ func TestPullOntoFullDisk(t *testing.T) {
 // Backing off after each failed Put would keep a busy store from settling for hours.
 func TestPullIntoBusyStore(t *testing.T) {
 	var calls, inFlight atomic.Int64
+	var perSecond *ratelimit.Limiter
 	for name, isBusy := range map[string]func() bool{
 		"occasional failures": func() bool { return calls.Add(1)%50 == 0 },
+		"rate limit":          func() bool { return !perSecond.Allow() },
 		"concurrency limit": func() bool {
 			defer inFlight.Add(-1)
 			if inFlight.Add(1) > 4 {
@@ -180,6 +183,9 @@ func TestPullIntoBusyStore(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withStore(t, abc, func(t *testing.T, c *storeCluster) {
 				c.fill(2000, 0)
+				var err error
+				perSecond, err = ratelimit.New(ratelimit.PerSecond(200))
+				require.NoError(t, err)
 				c.wipe("a").disk.beforePut(func(context.Context, string) error {
 					if isBusy() {
 						return errors.New("overloaded")
@@ -187,7 +193,7 @@ func TestPullIntoBusyStore(t *testing.T) {
 					return nil
 				})
 				c.start("a")
-				synctest.Sleep(10 * time.Second)
+				synctest.Sleep(25 * time.Second)
 				require.Zero(t, c.missing("a"))
 			})
 		})
@@ -206,6 +212,25 @@ func TestPullSkipsRejectedRow(t *testing.T) {
 		c.settle()
 		require.Equal(t, 1, c.missing("a"))
 		c.requireLogged("repair skipped a row that the store rejected")
+	})
+}
+
+// A store may mark every error that it does not know as permanent, but a timeout says nothing about the row.
+func TestPullRetriesTimeoutMarkedPermanent(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		recovered := time.Now().Add(time.Minute)
+		c.wipe("a").disk.beforePut(func(ctx context.Context, key string) error {
+			if key == keyName(7) && time.Now().Before(recovered) {
+				<-ctx.Done()
+				return quorum.Permanent(ctx.Err())
+			}
+			return nil
+		})
+		c.start("a")
+		synctest.Sleep(time.Until(recovered))
+		c.requireLogged("the refill is stuck", "context deadline exceeded")
+		c.settle()
+		require.Zero(t, c.missing("a"))
 	})
 }
 
