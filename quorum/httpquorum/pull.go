@@ -134,24 +134,15 @@ func (p *puller) copyRows(ctx context.Context, peer string, positions []uint64) 
 	return skipped
 }
 
-// putAll stores rows concurrently, and clears the value of each row that it has stored. A store that fails may only
-// be busy, so putAll then continues with one row at a time, until a row still fails after a pause.
+// putAll stores rows concurrently. A store that fails may only be busy, so putAll then continues with one row at a
+// time, until a row times out or keeps failing.
 func (p *puller) putAll(ctx context.Context, peer string, rows []row) error {
-	put := func(r *row) (err error) {
-		for attempt := 0; attempt < 2 && r.value != nil && ctx.Err() == nil; attempt++ {
-			if err = p.guard(func() error { return p.put(ctx, peer, *r) }); err == nil {
-				r.value = nil
-			}
-		}
-		return cmp.Or(err, ctx.Err())
-	}
-
 	var failed atomic.Bool
 	var workers sync.WaitGroup
 	for first := range min(maxPuts, len(rows)) {
 		workers.Go(func() {
 			for i := first; i < len(rows) && !failed.Load(); i += maxPuts {
-				if put(&rows[i]) != nil {
+				if p.putWithRetries(ctx, peer, &rows[i], 0) != nil {
 					failed.Store(true)
 				}
 			}
@@ -160,15 +151,27 @@ func (p *puller) putAll(ctx context.Context, peer string, rows []row) error {
 	workers.Wait()
 
 	for i := range rows {
-		err := put(&rows[i])
-		if err != nil && sleep.For(ctx, time.Second) {
-			err = put(&rows[i])
-		}
-		if err != nil {
+		if err := p.putWithRetries(ctx, peer, &rows[i], 10*time.Millisecond, 100*time.Millisecond, time.Second); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// putWithRetries stores r, if it has a value, and then clears that value. Unless a call times out, it retries after each pause.
+func (p *puller) putWithRetries(ctx context.Context, peer string, r *row, pauses ...time.Duration) error {
+	for ; r.value != nil && ctx.Err() == nil; pauses = pauses[1:] {
+		err := p.guard(func() error { return p.put(ctx, peer, *r) })
+		if err == nil {
+			r.value = nil
+			break
+		}
+		if len(pauses) == 0 || errors.Is(err, context.DeadlineExceeded) {
+			return err
+		}
+		sleep.For(ctx, pauses[0])
+	}
+	return ctx.Err()
 }
 
 func (p *puller) put(ctx context.Context, peer string, r row) error {
@@ -176,7 +179,11 @@ func (p *puller) put(ctx context.Context, peer string, r row) error {
 	ctx, cancel := context.WithTimeout(ctx, p.handler.timeout)
 	defer cancel()
 	err := p.handler.store.Put(ctx, string(r.key), slices.Clone(r.value)) // a store that keeps it must not pin the reply
-	if quorum.IsPermanent(err) && ctx.Err() == nil {                      // a store may mark every unknown error
+	if deadline, _ := ctx.Deadline(); err != nil && !time.Now().Before(deadline) {
+		err = errors.Join(context.DeadlineExceeded, err) // a socket can notice the deadline before ctx does
+	}
+	// A store may mark every unknown error as permanent, but a timeout says nothing about the row.
+	if quorum.IsPermanent(err) && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
 		errlog.Print(p.source, "repair skipped a row that the store rejected", err)
 		return nil
 	}

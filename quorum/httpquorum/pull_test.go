@@ -8,6 +8,7 @@ import (
 	"math"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -155,7 +156,7 @@ func TestPullOntoFullDisk(t *testing.T) {
 			reads += source.disk.gets.Load()
 		}
 		require.LessOrEqual(t, reads, int64(8*256))
-		require.LessOrEqual(t, node.disk.puts.Load(), int64(8*(8+2)*2), "per batch, two calls by each of eight workers, and by two retries")
+		require.LessOrEqual(t, node.disk.puts.Load(), int64(8*(8*2+4)), "per batch, two calls by each of eight workers, and then four in turn")
 		c.requireLogged("the refill is stuck", "Store.Put failed", "no space left on device")
 
 		node.disk.beforePut(succeed)
@@ -184,7 +185,7 @@ func TestPullIntoBusyStore(t *testing.T) {
 			withStore(t, abc, func(t *testing.T, c *storeCluster) {
 				c.fill(2000, 0)
 				var err error
-				perSecond, err = ratelimit.New(ratelimit.PerSecond(200))
+				perSecond, err = ratelimit.New(ratelimit.Limit{Events: 200, Period: time.Second, Burst: 1})
 				require.NoError(t, err)
 				c.wipe("a").disk.beforePut(func(context.Context, string) error {
 					if isBusy() {
@@ -193,7 +194,7 @@ func TestPullIntoBusyStore(t *testing.T) {
 					return nil
 				})
 				c.start("a")
-				synctest.Sleep(25 * time.Second)
+				synctest.Sleep(time.Minute)
 				require.Zero(t, c.missing("a"))
 			})
 		})
@@ -217,21 +218,35 @@ func TestPullSkipsRejectedRow(t *testing.T) {
 
 // A store may mark every error that it does not know as permanent, but a timeout says nothing about the row.
 func TestPullRetriesTimeoutMarkedPermanent(t *testing.T) {
-	withStore(t, abc, func(t *testing.T, c *storeCluster) {
-		recovered := time.Now().Add(time.Minute)
-		c.wipe("a").disk.beforePut(func(ctx context.Context, key string) error {
-			if key == keyName(7) && time.Now().Before(recovered) {
-				<-ctx.Done()
-				return quorum.Permanent(ctx.Err())
-			}
-			return nil
+	for name, timeOut := range map[string]func(context.Context) error{
+		"context": func(ctx context.Context) error {
+			<-ctx.Done()
+			return errors.New("the driver's own error")
+		},
+		"socket": func(ctx context.Context) error {
+			deadline, _ := ctx.Deadline()
+			time.Sleep(time.Until(deadline)) // this can end before ctx is done
+			return os.ErrDeadlineExceeded
+		},
+		"store's own timeout": func(context.Context) error { return context.DeadlineExceeded },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withStore(t, abc, func(t *testing.T, c *storeCluster) {
+				recovered := time.Now().Add(time.Minute)
+				c.wipe("a").disk.beforePut(func(ctx context.Context, key string) error {
+					if key == keyName(7) && time.Now().Before(recovered) {
+						return quorum.Permanent(timeOut(ctx))
+					}
+					return nil
+				})
+				c.start("a")
+				synctest.Sleep(time.Until(recovered))
+				c.requireLogged("the refill is stuck", "Store.Put failed")
+				c.settle()
+				require.Zero(t, c.missing("a"))
+			})
 		})
-		c.start("a")
-		synctest.Sleep(time.Until(recovered))
-		c.requireLogged("the refill is stuck", "context deadline exceeded")
-		c.settle()
-		require.Zero(t, c.missing("a"))
-	})
+	}
 }
 
 // A row that cannot be copied must keep the node from settling, but not strand the other rows.
