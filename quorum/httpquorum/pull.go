@@ -6,6 +6,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -158,15 +159,17 @@ func (p *puller) putAll(ctx context.Context, peer string, rows []row) error {
 	return nil
 }
 
-// putWithRetries stores r, if it has a value, and then clears that value. Unless a call times out, it retries after each pause.
+// putWithRetries stores r, if it has a value, and then clears that value. It retries after each pause, unless a
+// call has used its whole timeout.
 func (p *puller) putWithRetries(ctx context.Context, peer string, r *row, pauses ...time.Duration) error {
 	for ; r.value != nil && ctx.Err() == nil; pauses = pauses[1:] {
+		began := time.Now()
 		err := p.guard(func() error { return p.put(ctx, peer, *r) })
 		if err == nil {
 			r.value = nil
 			break
 		}
-		if len(pauses) == 0 || errors.Is(err, context.DeadlineExceeded) {
+		if len(pauses) == 0 || time.Since(began) >= p.handler.timeout {
 			return err
 		}
 		sleep.For(ctx, pauses[0])
@@ -183,7 +186,7 @@ func (p *puller) put(ctx context.Context, peer string, r row) error {
 		err = errors.Join(context.DeadlineExceeded, err) // a socket can notice the deadline before ctx does
 	}
 	// A store may mark every unknown error as permanent, but a timeout says nothing about the row.
-	if quorum.IsPermanent(err) && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
+	if quorum.IsPermanent(err) && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
 		errlog.Print(p.source, "repair skipped a row that the store rejected", err)
 		return nil
 	}

@@ -189,7 +189,7 @@ func TestPullIntoBusyStore(t *testing.T) {
 				require.NoError(t, err)
 				c.wipe("a").disk.beforePut(func(context.Context, string) error {
 					if isBusy() {
-						return errors.New("overloaded")
+						return context.DeadlineExceeded // as from a short wait for a connection
 					}
 					return nil
 				})
@@ -228,7 +228,8 @@ func TestPullRetriesTimeoutMarkedPermanent(t *testing.T) {
 			time.Sleep(time.Until(deadline)) // this can end before ctx is done
 			return os.ErrDeadlineExceeded
 		},
-		"store's own timeout": func(context.Context) error { return context.DeadlineExceeded },
+		"store's own timeout":  func(context.Context) error { return context.DeadlineExceeded },
+		"socket's own timeout": func(context.Context) error { return os.ErrDeadlineExceeded },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withStore(t, abc, func(t *testing.T, c *storeCluster) {
