@@ -1,5 +1,5 @@
 // Package invariants enables self-checks that are too slow for production. With the invariants
-// build tag, a structure that has such a check validates itself after each mutation and panics on a
+// build tag, the structures of lru and ratelimit validate themselves after each mutation and panic on a
 // violation, so a test fails at the operation that caused the corruption.
 package invariants
 
@@ -9,7 +9,7 @@ import "fmt"
 // calls with [Enabled], so that normal builds omit the validation:
 //
 //	if invariants.Enabled {
-//		invariants.Check("merkle.Tree", t.check())
+//		invariants.Check("lru.Cache", c.check())
 //	}
 func Check(typ string, err error) {
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // maxSize returns the largest tree size for the exhaustive tests. Even at full size, it is lower
-// under the race detector or the invariants build tag, both of which slow down hashing.
+// in an instrumented build, which hashes slowly.
 func maxSize(t *testing.T) int {
 	if testkit.Slow() {
 		return 17
