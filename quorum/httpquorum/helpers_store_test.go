@@ -111,6 +111,12 @@ func (d *disk) purge(key string) {
 	d.tree.DeleteString(key)
 }
 
+func (d *disk) len() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return len(d.values)
+}
+
 func (d *disk) rows() map[string][]byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
