@@ -21,7 +21,10 @@ import (
 
 // An operator follows the procedure in docs/quorum.md: one join or wipe at a time, once every node has settled.
 // Meanwhile, processes are killed, the network partitions and disks fail.
-func TestRandomHistories(t *testing.T) { testRandomHistories(t, openHandWritten) }
+func TestRandomHistories(t *testing.T) {
+	t.Run("IndexedStore", func(t *testing.T) { testRandomHistories(t, openIndexedStore) })
+	t.Run("hand-written", func(t *testing.T) { testRandomHistories(t, openHandWritten) })
+}
 
 func testRandomHistories(t *testing.T, openStore func(*testing.T, *pageCache, *ring.Live) indexedStore) {
 	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 1, 8)) {

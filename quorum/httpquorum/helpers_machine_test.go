@@ -109,7 +109,7 @@ func (f *fleet) start(name string) {
 	table, err := gossip.New(name)
 	require.NoError(t, err)
 	p.gossip, err = httpgossip.New(table, "http://"+name+"/gossip", f.seeds, httpgossip.WithSecret(secret),
-		httpgossip.WithHTTPClient(network), httpgossip.WithStateFile(filepath.Join(m.dir, "gossip")))
+		httpgossip.WithHTTPClient(network), httpgossip.WithStateFile(filepath.Join(m.dir, "gossip")), httpgossip.WithRing(p.live))
 	require.NoError(t, err)
 	require.NoError(t, table.Join(name, 1, ""))
 
@@ -141,13 +141,7 @@ func (f *fleet) start(name string) {
 		if ctx.Err() == nil {
 			assert.NoError(t, err)
 		}
-		for members := range table.Watch(ctx) {
-			var nodes []ring.Node
-			for id := range members {
-				nodes = append(nodes, ring.Node{ID: id})
-			}
-			assert.NoError(t, p.live.Set(nodes...))
-		}
+		<-ctx.Done()
 	})
 }
 
@@ -212,6 +206,12 @@ func (c *pageCache) Scan(_ context.Context, f func(key string, value []byte)) er
 		f(key, value)
 	}
 	return nil
+}
+
+func openIndexedStore(t *testing.T, rows *pageCache, live *ring.Live) indexedStore {
+	s, err := httpquorum.NewIndexedStore(t.Context(), rows, live, func(a, b []byte) ([]byte, error) { return unionOfBits(a, b), nil })
+	require.NoError(t, err)
+	return s
 }
 
 // handWritten follows Index's contract.

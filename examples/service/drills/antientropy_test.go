@@ -29,13 +29,13 @@ func TestAntiEntropy(t *testing.T) {
 		w.awaitProgress(200)
 		t.Logf("after %s: %d writes acknowledged, %d reads checked", change, len(acked), w.reads.Load())
 		assert.Zero(t, w.wrongReads.Swap(0), "wrong reads after %s", change)
-		assert.Zero(t, countMissingCopies(c, db, acked), "acknowledged writes on fewer than W owners after %s", change)
+		assert.Zero(t, countMissingCopies(c, acked), "acknowledged writes on fewer than W owners after %s", change)
 	}
 	w.awaitProgress(1000)
 
 	w.change(func() { kill(t, c.nodes["b"].cmd) })
 	w.awaitProgress(50)
-	must(db.Exec(t.Context(), "DROP TABLE b"))
+	must(db.Exec(t.Context(), "DROP TABLE b.carts"))
 	c.start("b")
 	verify("wiping b")
 
@@ -44,12 +44,12 @@ func TestAntiEntropy(t *testing.T) {
 }
 
 // countMissingCopies counts the writes that some read quorum would miss. It reads the tables directly.
-func countMissingCopies(c *cluster, db *pgxpool.Pool, writes []write) (missing int) {
+func countMissingCopies(c *cluster, writes []write) (missing int) {
 	var placement ring.Live
 	tables := map[string]map[string]string{}
 	for name := range c.nodes {
 		require.NoError(c.t, placement.Add(ring.Node{ID: name, Weight: 1}))
-		tables[name] = readRows(c.t.Context(), db, name)
+		tables[name] = readRows(c.t.Context(), c.dsns[name], name)
 	}
 	for _, w := range writes {
 		owners := placement.Load().AppendOwnersString(nil, w.key, replicas)

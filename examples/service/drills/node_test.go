@@ -29,18 +29,18 @@ func runNode(c config) {
 	ctx := context.Background()
 	clusterSecret := must(distkit.ParseSecret(secret + "81884c7d659a2feaa0c55ad015"))
 	live := ring.NewLive(nil)
-	rows := openTable(ctx, c.DSN, c.Name, live.Load())
+	merge := func(a, b []byte) ([]byte, error) { return newer(a, b), nil }
+	rows := must(httpquorum.NewIndexedStore(ctx, openTable(ctx, c.DSN, c.Name), live, merge))
 	replica := must(httpquorum.NewHandler(c.Name, rows, nil, httpquorum.WithSecret(clusterSecret),
-		httpquorum.WithAntiEntropy(rows, live, replicas, filepath.Join(c.Dir, "refilling"))))
+		httpquorum.WithAntiEntropy(rows, live, replicas, filepath.Join(c.Dir, "carts.refilling"))))
 
 	members := must(gossip.New(c.Name))
 	gossiper := must(httpgossip.New(members, c.URL+"/gossip", []string{withCredentials(c.Seed + "/gossip")},
-		httpgossip.WithSecret(clusterSecret), httpgossip.WithStateFile(filepath.Join(c.Dir, "members"))))
+		httpgossip.WithSecret(clusterSecret), httpgossip.WithStateFile(filepath.Join(c.Dir, "members")), httpgossip.WithRing(live)))
 	check(members.Join(c.Name, 1, ""))
 
 	http.Handle("/replica", replica)
 	http.Handle("/gossip", gossiper)
-	http.HandleFunc("/members", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, live.Load().Len()) })
 	http.HandleFunc("/settled", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, replica.Settled()) })
 	listener := must(net.Listen("tcp", c.Addr))
 	go func() { check(http.Serve(listener, nil)) }()
@@ -50,23 +50,15 @@ func runNode(c config) {
 		return withCredentials(strings.TrimSuffix(members.State(node).Address, "/gossip") + "/replica")
 	}, httpquorum.WithSecret(clusterSecret)))
 	serveKeys(must(quorum.New(replicas, readQuorum, writeQuorum, quorum.WithHealth(members.Up))), client, live)
+	http.HandleFunc("/members", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, live.Load().Len()) })
 	// With this interval, only a start or a ring change repairs a row, so a routine round cannot hide a bad refill.
-	go func() { check(httpquorum.AntiEntropy(ctx, client, replica, time.Hour)) }()
-
-	for states := range members.Watch(ctx) {
-		var nodes []ring.Node
-		for name, state := range states {
-			nodes = append(nodes, ring.Node{ID: name, Weight: state.Weight, Zone: state.Zone})
-		}
-		check(live.Set(nodes...))
-	}
+	check(httpquorum.AntiEntropy(ctx, client, replica, time.Hour))
 }
 
 // serveKeys serves quorum reads and writes. An absent key reads as an empty body.
 func serveKeys(c *quorum.Coordinator, client *httpquorum.Client, live *ring.Live) {
 	http.HandleFunc("GET /keys/{key}", func(w http.ResponseWriter, r *http.Request) {
 		key := r.PathValue("key")
-		newer := func(a, b []byte) []byte { return []byte(max(string(a), string(b))) }
 		result, err := quorum.Read(r.Context(), c, live.Load().AppendOwnersString(nil, key, replicas), client.Read(key, newer))
 		respond(w, string(result.Value), err)
 	})

@@ -12,7 +12,6 @@ import (
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/httplimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
-	"github.com/distkit/distkit/ring"
 	"github.com/redis/go-redis/v9"
 )
 
@@ -21,7 +20,7 @@ import (
 func runService(c config) {
 	const timeout = 5 * time.Second // longer than the defaults, so that a busy machine does not look like an outage
 	ctx := context.Background()
-	store := cacheStore{openTable(ctx, c.DSN, "items", must(ring.New(nil)))}
+	store := cacheStore{openTable(ctx, c.DSN, "items")}
 	client := redis.NewClient(&redis.Options{Addr: c.Redis, Password: secret})
 
 	local := must(lru.NewBacked(100, store, lru.Backing[string]{Writes: lru.WriteBehind, SaveTimeout: timeout}))
@@ -50,7 +49,7 @@ func runService(c config) {
 }
 
 // cacheStore adapts a table to lru.Store.
-type cacheStore struct{ rows *table }
+type cacheStore struct{ rows table }
 
 func (s cacheStore) Load(ctx context.Context, key string) (string, error) {
 	value, err := s.rows.Get(ctx, key)
@@ -58,7 +57,7 @@ func (s cacheStore) Load(ctx context.Context, key string) (string, error) {
 }
 
 func (s cacheStore) Save(ctx context.Context, key, value string) error {
-	return s.rows.Put(ctx, key, []byte(value))
+	return s.rows.Set(ctx, key, []byte(value))
 }
 
 func (cacheStore) Delete(context.Context, string) error { return lru.ErrReadOnly }

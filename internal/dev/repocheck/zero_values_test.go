@@ -16,6 +16,7 @@ import (
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/distkit/distkit/quorum/hints"
+	"github.com/distkit/distkit/quorum/httpquorum"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ring"
 	"github.com/distkit/distkit/vclock"
@@ -311,6 +312,18 @@ var zeroValues = map[string]struct {
 			assert.NoError(t, h.Close())
 		},
 		change: func() { _ = new(hints.Memory).Put(hints.Hint{Owner: "a"}) },
+	},
+	"httpquorum.IndexedStore": {
+		queries: func(t *testing.T) {
+			var s httpquorum.IndexedStore
+			value, err := s.Get(t.Context(), "a")
+			assert.NoError(t, err)
+			assert.Nil(t, value)
+			_, ok, _ := s.Key(t.Context(), 1)
+			assert.False(t, ok)
+			assert.Zero(t, s.Snapshot().Len())
+		},
+		change: func() { _ = new(httpquorum.IndexedStore).Put(context.Background(), "a", []byte("1")) },
 	},
 	"hlc.Clock": {
 		queries: func(t *testing.T) {
