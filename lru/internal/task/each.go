@@ -8,8 +8,8 @@ import (
 // MaxLoads limits the concurrent Load calls for one batch of keys.
 const MaxLoads = 16
 
-// Each calls f for each item, on up to MaxLoads goroutines, and waits for them. It must run inside a [Task], to which
-// it forwards a panic or runtime.Goexit.
+// Each calls f for each item, on up to MaxLoads goroutines, and waits for them. It forwards a panic or
+// runtime.Goexit to its caller as a *Panic, which a [Task] unwraps.
 func Each[T any](items []T, f func(T)) {
 	var (
 		panicked atomic.Pointer[Panic]
