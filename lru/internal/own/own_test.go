@@ -2,7 +2,9 @@ package own
 
 import (
 	"net/netip"
+	"reflect"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/stretchr/testify/assert"
@@ -43,4 +45,25 @@ func TestKey(t *testing.T) {
 	assert.Equal(t, "ann", name)
 	assert.Equal(t, "bob", boxed)
 	assert.Equal(t, filter{"xxxxxx"}, original.after, "the caller's interface must not be modified")
+}
+
+func TestKeyWithoutStrings(t *testing.T) {
+	type id struct {
+		tenant int
+		row    [16]byte
+	}
+	key := id{tenant: 1000}
+	boxed := any(key)
+	testkit.NoAllocs(t, "struct", func() { key = Key(key) })
+	testkit.NoAllocs(t, "interface", func() { boxed = Key(boxed) })
+	assert.Nil(t, Key[any](nil))
+}
+
+func TestNeeded(t *testing.T) {
+	for _, key := range []any{"", [2]string{}, struct{ a any }{}, struct{ a [1]struct{ b label } }{}} {
+		assert.True(t, Needed(reflect.TypeOf(key)), "%T", key)
+	}
+	for _, key := range []any{0, [16]byte{}, new(string), time.Time{}, netip.Addr{}, struct{ a, b int }{}} {
+		assert.False(t, Needed(reflect.TypeOf(key)), "%T", key)
+	}
 }

@@ -180,9 +180,6 @@ func (s *Schedule) take(due time.Duration) []any {
 	now := time.Since(s.origin)
 	for _, key := range keys {
 		p := s.plans[key]
-		if p == nil { // the caller reused the memory of a string inside a struct key
-			continue
-		}
 		for i := range p.due {
 			if p.due[i] == due {
 				p.due[i] = 0

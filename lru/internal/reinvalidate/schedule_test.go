@@ -165,20 +165,3 @@ func TestCloseAfterSynctestBubble(t *testing.T) {
 	synctest.Test(t, func(*testing.T) { r.Failed(1.0) })
 	assert.Equal(t, []any{1.0}, r.Close())
 }
-
-// The cache does not copy a string inside another key type, but reusing it must not crash the timer.
-func TestReusedStringInStructKey(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		type key struct{ id string }
-		var b testkit.Buffers
-		rounds := make(chan []any, len(delays))
-		s := New(func(keys []any) { rounds <- keys })
-		s.Failed(key{b.String("ann")})
-		s.Failed(key{"bob"})
-		b.Reuse()
-		for range delays {
-			assert.Contains(t, <-rounds, key{"bob"})
-		}
-		assert.Empty(t, s.plans, "the changed key must not keep counting toward MaxKeys")
-	})
-}
