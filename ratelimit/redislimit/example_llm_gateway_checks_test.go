@@ -98,6 +98,10 @@ type gatewayProgram func(net.Listener, *redis.Client, map[string]account, upstre
 // advance during Redis calls, so the program's default timeout is sufficient even on a busy
 // machine.
 func withGateway(t *testing.T, program gatewayProgram, test func(*testing.T, *gatewayFixture)) {
+	// Quotas follow Redis's real clock, so do not start just before their month ends.
+	if _, end := ratelimit.Monthly(1, 1, time.UTC).Period(time.Now()); time.Until(end) < time.Minute {
+		time.Sleep(time.Until(end))
+	}
 	synctest.Test(t, func(t *testing.T) {
 		network := new(memnet.Network)
 		transport := &http.Transport{DialContext: network.Dial}
