@@ -138,18 +138,10 @@ func TestHTTPQuorum(t *testing.T) {
 	}
 }
 
-// An empty node must copy every row from the other version's replicas. If they predate anti-entropy, they must
-// reject its requests in the way that it reports as an older release, and it must keep rejecting reads.
+// An empty node must copy every row from the other version's replicas, one of which is marked too.
 func TestHTTPQuorumRefill(t *testing.T) {
 	p, roles := buildCompat(t), [2]string{"httpquorum-refill", "httpquorum-sources"}
-	pairs := map[string][2]string{"new from new": {p.new, p.new}}
-	if slices.Contains(parts(t, p.old), roles[0]) {
-		pairs = p.pairs()
-	} else {
-		logs := connect(t, [2]string{p.new, p.old}, [2]string{roles[0], "httpquorum-replicas"})
-		assert.Equal(t, "statuses [421], 0 rows, equal false, readable false\n", logs[0])
-	}
-	for direction, pair := range pairs {
+	for direction, pair := range p.pairs() {
 		assert.Equal(t, "statuses [200], 1003 rows, equal true, readable true\n", connect(t, pair, roles)[0], direction)
 	}
 }
