@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/internal/wire"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/assert"
@@ -115,7 +116,7 @@ func TestRefillWithOwnerDown(t *testing.T) {
 // data, and the other stops. Reads must fail instead of missing the writes, and removing the stopped
 // owner must not count as safe.
 func TestReadsDuringRefill(t *testing.T) {
-	for _, lost := range []string{"", dataDir} {
+	for _, lost := range testkit.Size(t, []string{dataDir}, []string{"", dataDir}) {
 		synctest.Test(t, func(t *testing.T) {
 			s := defaultSettings
 			s.Strict = true

@@ -87,7 +87,11 @@ const nemesisTime = 90 * time.Second
 func (s *nemesis) run(seed uint64) {
 	s.nodesMu = make(chan struct{}, 1)
 	s.setLinks(s.link)
-	ctx, cancel := context.WithTimeout(s.t.Context(), nemesisTime)
+	length := nemesisTime
+	if *nemesisSeeds == 0 {
+		length = testkit.Size(s.t, nemesisTime/2, nemesisTime)
+	}
+	ctx, cancel := context.WithTimeout(s.t.Context(), length)
 	defer cancel()
 	var wg sync.WaitGroup
 	repeat := func(stream uint64, maxPause time.Duration, step func(*rand.Rand)) {
