@@ -10,14 +10,14 @@ import (
 )
 
 var (
-	scaleFlag = flag.Int("scale", 0, "multiply each test's number of seeds by this factor")
+	scaleFlag = flag.Int("scale", 0, "multiply each test's number of seeds by this factor (default 0.1, or 2 with DISTKIT_LONG_TESTS=1)")
 	seedFlag  = flag.Int("seed", -1, "run only this seed")
 )
 
 // A subject is a group of types that can replace each other in a deploy.
 type subject struct {
 	settings []setting
-	seeds    int  // the number of histories at the default size
+	seeds    int  // the number of histories with -scale 1
 	overlaps bool // whether a process starts before its predecessor stops
 	newModel func(*rollout) model
 }
@@ -41,8 +41,8 @@ func (s subject) test(t *testing.T) {
 		s.testSeed(t, *seedFlag)
 		return
 	}
-	scale := cmp.Or(*scaleFlag, testkit.Size(t, 1, 2))
-	for seed := range testkit.Seeds(t, scale*s.seeds) {
+	seeds := cmp.Or(*scaleFlag*s.seeds, testkit.Size(t, (s.seeds+9)/10, 2*s.seeds))
+	for seed := range testkit.Seeds(t, seeds) {
 		s.testSeed(t, seed)
 	}
 }

@@ -90,6 +90,7 @@ func TestOutputInDocs(t *testing.T) {
 	if testkit.Slow() {
 		t.Skip("building the example programs is too slow for -short and -race")
 	}
+	testkit.SkipUnlessLong(t, "builds and runs the example programs")
 	dir := t.TempDir()
 	built := map[string]bool{}
 	block := regexp.MustCompile(`(?m)^    \$ go run \./(examples/(\w+))(.*)\n((?:(?:    .*)?\n)*)`)

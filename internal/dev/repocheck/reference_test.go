@@ -6,6 +6,7 @@ import (
 	"go/parser"
 	"go/token"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,7 +18,7 @@ import (
 // Every exported identifier must have a doc comment.
 func TestDocComments(t *testing.T) {
 	for _, pkg := range publicPackages(t) {
-		d := parsePackage(t, pkg)
+		d := parseAPI(t, pkg)
 		assert.NotEmpty(t, d.Doc, "%s has no package comment", pkg)
 		for _, ty := range d.Types {
 			assert.NotEmpty(t, ty.Doc, "%s.%s has no comment", pkg, ty.Name)
@@ -41,8 +42,8 @@ func TestDocComments(t *testing.T) {
 // types, and stops listing constructors that return one under their own types.
 func TestConstructorsAreListed(t *testing.T) {
 	for _, pkg := range publicPackages(t) {
-		listed := constructors(parsePackage(t, pkg, doc.AllDecls)) // the mode that go doc uses
-		assert.Subset(t, listed, constructors(parsePackage(t, pkg)), pkg)
+		listed := constructors(parseAPI(t, pkg, doc.AllDecls)) // the mode that go doc uses
+		assert.Subset(t, listed, constructors(parseAPI(t, pkg)), pkg)
 	}
 }
 
@@ -101,11 +102,29 @@ func allCommented(v *doc.Value) bool {
 	return true
 }
 
+// parsePackage returns a package's documentation, including its Examples.
 func parsePackage(t *testing.T, pkg string, mode ...any) *doc.Package {
 	t.Helper()
-	fset := token.NewFileSet()
+	return parseFiles(t, pkg, goFilesOf(t, pkg), mode...)
+}
+
+// parseAPI is like parsePackage, but omits the Examples, which saves parsing the test files.
+func parseAPI(t *testing.T, pkg string, mode ...any) *doc.Package {
+	t.Helper()
+	isTest := func(path string) bool { return strings.HasSuffix(path, "_test.go") }
+	return parseFiles(t, pkg, slices.DeleteFunc(goFilesOf(t, pkg), isTest), mode...)
+}
+
+func goFilesOf(t *testing.T, pkg string) []string {
+	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(root, pkg, "*.go"))
 	require.NoError(t, err)
+	return paths
+}
+
+func parseFiles(t *testing.T, pkg string, paths []string, mode ...any) *doc.Package {
+	t.Helper()
+	fset := token.NewFileSet()
 	var files []*ast.File
 	for _, path := range paths {
 		f, err := parser.ParseFile(fset, path, nil, parser.ParseComments)

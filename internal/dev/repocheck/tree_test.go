@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,9 +54,15 @@ func pages(t *testing.T) map[string]string {
 	})
 }
 
+// publicDirs caches the result of publicPackages, which runs the go command.
+var publicDirs []string
+
 // publicPackages returns the directories of the importable packages in all published modules,
 // excluding the root package.
 func publicPackages(t *testing.T) []string {
+	if publicDirs != nil {
+		return slices.Clone(publicDirs)
+	}
 	args := []string{"list", "-find"}
 	for _, dir := range repo.Modules(t) {
 		args = append(args, "./"+dir+"/...")
@@ -68,6 +75,7 @@ func publicPackages(t *testing.T) []string {
 		}
 	}
 	require.Contains(t, dirs, "ratelimit/redislimit")
+	publicDirs = slices.Clone(dirs)
 	return dirs
 }
 

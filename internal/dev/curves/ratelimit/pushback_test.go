@@ -95,7 +95,9 @@ func TestPushback(t *testing.T) {
 	check(t, distkit, plain, map[string]curves.Curve{
 		"1 a minute":  {Limited: true, Recovery: 5 * time.Minute, Except: curves.Exception{Reason: nextToken, Wait: 4 * time.Minute, Work: 15}},
 		"20 a minute": {Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: reservedTokens, Until: 1.1, Wait: 5 * time.Second}},
-		"60 a minute": {Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: reservedTokens, Until: 2, Wait: 5 * time.Second, Work: 8}, Gate: []float64{4}},
+		"60 a minute": {
+			Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: reservedTokens, Until: 2, Wait: 5 * time.Second, Work: 8}, Gate: []float64{4}, Long: true,
+		},
 		"10 a second": {
 			Limited: true, Recovery: 30 * time.Second, Except: curves.Exception{Reason: reservedTokens, Until: 2, Wait: 5500 * ms, Work: 85}, Gate: []float64{2}, Long: true,
 		},
