@@ -238,7 +238,7 @@ func scenarios() (all []scenario) {
 // every acknowledged write has been saved once Close returns. In addition, TTLs must be positive
 // and counters must never decrease.
 func TestBackedConsistency(t *testing.T) {
-	seeds := testkit.Size[uint64](t, 2, 6)
+	seeds := testkit.Size[uint64](t, 1, 6)
 	if testkit.Slow() {
 		seeds = 2
 	}

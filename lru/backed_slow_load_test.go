@@ -202,7 +202,8 @@ func rereadKeys(get nameLoader, keys, rounds int, deadline time.Duration) int {
 // for a connection while there is still time for the query.
 func TestColdStartBehindFIFOPool(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
-	const keys, rounds, limit = 1000, 4, 500 * time.Millisecond
+	const rounds, limit = 4, 500 * time.Millisecond
+	keys := testkit.Size(t, 400, 1000)
 	for name, x := range map[string]struct {
 		loader func(fifoPool) nameLoader
 		fills  bool

@@ -48,7 +48,7 @@ func (db *importDB) SaveAll(ctx context.Context, rows map[int]int) error {
 
 // With MaxSaves, an import saves every row at close to the database's speed.
 func TestWriteBehindImport(t *testing.T) {
-	for seed := range testkit.Seeds(t, uint64(8)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 4, 8)) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		connections := 2 + rnd.IntN(7)
 		workers := 1 + rnd.IntN(16)

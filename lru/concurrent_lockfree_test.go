@@ -18,12 +18,12 @@ import (
 
 var lockFree = []lru.Policy{lru.SIEVE, lru.S3FIFO, lru.Adaptive}
 
-// iterations returns n, scaled down for builds that run about ten times slower.
-func iterations(n uint64) uint64 {
+// iterations returns n, scaled down at the default size and for builds that run about ten times slower.
+func iterations(t *testing.T, n uint64) uint64 {
 	if testkit.Slow() {
 		return n / 5
 	}
-	return n
+	return testkit.Size(t, n/4, n)
 }
 
 // whole is a multiword value for detecting torn reads. All of its words must come from the same
@@ -88,7 +88,7 @@ func raceReadersAndWriters[K comparable, V any](t *testing.T, p lru.Policy, keys
 	c := must(lru.NewConcurrent[K, V](int(keys*2/3), lru.WithPolicy(p), lru.WithShards(2)))
 	written := make([]atomic.Uint64, keys) // per key, the sequence number of the last completed write
 	runParallel(4, func(g int, r *rand.Rand) {
-		for n := range iterations(8000) + keys {
+		for n := range iterations(t, 8000) + keys {
 			k := r.Uint64N(keys)
 			if g < 2 { // each writer owns half the keys and writes increasing sequence numbers
 				k = k/2*2 + uint64(g)
@@ -138,7 +138,7 @@ func TestLockFreeReadsDuringGC(t *testing.T) {
 	runParallel(5, func(g int, r *rand.Rand) {
 		if g < 2 {
 			defer writing.Add(-1)
-			for i := range iterations(30_000) {
+			for i := range iterations(t, 30_000) {
 				k := r.IntN(12)
 				text := strings.Repeat(string(rune('a'+k)), 1+r.IntN(100))
 				c.Set(key(k), value{text, []any{text, &text, len(text)}[i%3], []byte(text)})
@@ -352,7 +352,7 @@ func TestOverwritesAreNeverTorn(t *testing.T) {
 			var done atomic.Bool
 			runParallel(2, func(g int, _ *rand.Rand) {
 				if g == 0 {
-					for n := range iterations(300_000) {
+					for n := range iterations(t, 300_000) {
 						c.Set(1, whole{0: n, 15: n})
 					}
 					done.Store(true)

@@ -162,7 +162,7 @@ var phaseHistories = flag.Uint64("histories", 0, "number of histories in TestAda
 // CLOCK, which is how lock-free reads approximate LRU.
 func TestAdaptiveRandomPhases(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
-	for seed := range testkit.Seeds(t, cmp.Or(*phaseHistories, testkit.Size[uint64](t, 6, 30))) {
+	for seed := range testkit.Seeds(t, cmp.Or(*phaseHistories, testkit.Size[uint64](t, 3, 30))) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		capacity := []int{60, 120, 120, 600}[r.IntN(4)] // only the largest is sharded
 		adaptive := seededAdaptiveCaches(seed, capacity)

@@ -52,6 +52,7 @@ func compareBothPaths(t *testing.T, p Policy, ttls TTLOptions[int, int]) {
 	general.simple = false
 
 	r := rand.New(rand.NewPCG(uint64(p), 1))
+	compareEvery := testkit.Size(t, 20, 4)
 	for call := range calls {
 		key, choice := r.IntN(100), r.IntN(100)
 		var ttl time.Duration
@@ -71,7 +72,7 @@ func compareBothPaths(t *testing.T, p Policy, ttls TTLOptions[int, int]) {
 			}
 		}
 		time.Sleep(time.Duration(r.IntN(500)) * time.Millisecond)
-		if call%20 == 0 || !testkit.Slow() && call%4 == 0 {
+		if call%20 == 0 || !testkit.Slow() && call%compareEvery == 0 {
 			require.Equal(t, stateOf(&general), stateOf(&fast), "call %d", call)
 			check(t, &fast)
 		}
