@@ -311,7 +311,7 @@ func TestPlansSettleAfterCancel(t *testing.T) {
 
 // However a customer's plan changes, they never get more at one instant than their largest plan allows.
 func TestPlansRandomChanges(t *testing.T) {
-	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 2000, 20_000)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 500, 20_000)) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		var current *ratelimit.Plan
 		p := must(ratelimit.NewPlans(func(context.Context, string) (*ratelimit.Plan, error) { return current, nil }, manualClock(new(time.Duration))))

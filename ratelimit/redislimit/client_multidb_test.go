@@ -56,6 +56,7 @@ func (rejectPipelines) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proc
 
 // A single decision must not use a pipeline, which would slow down the client's failover.
 func TestSingleCommandWithMultiDB(t *testing.T) {
+	t.Parallel() // waits for the client's health check
 	_, prefix := connect(t)
 	c := newMultiDB(t, sharedAddr)
 	t.Cleanup(func() { c.Close() })

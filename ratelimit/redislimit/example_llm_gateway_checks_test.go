@@ -285,7 +285,7 @@ func TestDocumentedGatewayUsageChunk(t *testing.T) {
 func TestDocumentedGatewayKeyIsolation(t *testing.T) {
 	withGateway(t, runForOrganizations, func(t *testing.T, g *gatewayFixture) {
 		served := 0
-		for i := range testkit.Size(t, 1000, 4000) {
+		for i := range testkit.Size(t, 400, 4000) {
 			if status, _ := g.complete("alice", "overloaded", false); status != http.StatusTooManyRequests {
 				served++
 			}

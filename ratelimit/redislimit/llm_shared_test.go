@@ -48,11 +48,15 @@ func TestLLMChatBesideJob(t *testing.T) {
 	// With a limit below the provider's, the workers never pause, and keep their own bucket empty.
 	lenient := llmsim.LargerOfInputAndMax
 	lenient.Limits.TokensPerMinute /= 2
-	for name, p := range map[string]llmsim.Provider{
+	providers := map[string]llmsim.Provider{
 		"organization": lenient,
 		"project":      llmsim.LargerOfInputAndMax.InProject(),
 		"workspace":    llmsim.SeparateOutput.InProject(),
-	} {
+	}
+	if !testkit.Long(t) {
+		delete(providers, "project") // a workspace also has its own limits
+	}
+	for name, p := range providers {
 		t.Run(name, func(t *testing.T) {
 			logs := logtest.Capture(t)
 			inBubble(t, func(t *testing.T, s *bubbleStore) {
