@@ -158,7 +158,9 @@ func TestPartsAgainstReference(t *testing.T) {
 	require.Equal(t, 1, halvings)
 	require.Equal(t, 8*n, s.SizeBytes())
 	for h := range uint64(2 * n) {
-		require.Equal(t, ref.estimate(h), s.Estimate(h))
+		if got, want := s.Estimate(h), ref.estimate(h); got != want { // require.Equal would dominate the run time
+			t.Fatalf("estimate for key %d is %d, want %d", h, got, want)
+		}
 	}
 	s.Reset()
 	require.Zero(t, s.Estimate(1))

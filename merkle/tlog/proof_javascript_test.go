@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/merkle/tlog"
@@ -33,7 +34,7 @@ func TestJavaScriptVerifier(t *testing.T) {
 		cases = append(cases, map[string]any{"root": root, "size": size, "index": index, "entry": entry(index), "proof": proof})
 	}
 	var log tlog.Log
-	for size := uint64(1); size <= 40; size++ {
+	for size := uint64(1); size <= testkit.Size[uint64](t, 17, 40); size++ {
 		log.Append([]byte(entry(size - 1)))
 		for index := range size {
 			proof, err := log.Inclusion(index, size)

@@ -139,8 +139,9 @@ func TestTamperedFiles(t *testing.T) {
 	const n = 1000
 	f, a := publish(t, n)
 	require.NoError(t, readAll(n, a.Root(), f.read))
+	samples := testkit.Size(t, 15, 50) // per file
 	for path, data := range f {
-		for at := 0; at < len(data); at += 1 + len(data)/50 {
+		for at := 0; at < len(data); at += 1 + len(data)/samples {
 			bad := maps.Clone(f)
 			bad[path] = bytes.Clone(data)
 			bad[path][at] ^= 1

@@ -75,7 +75,7 @@ func TestOptionsThatDisableDetection(t *testing.T) {
 // This test verifies the documented times for WithReplaceableMembers.
 func TestReplaceableMembers(t *testing.T) {
 	testkit.NotUnderRace(t)
-	for seed := range testkit.Seeds(t, uint64(12)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 3, 12)) {
 		n := []int{2, 3, 10}[seed%3]
 		c := newCluster(t, n, gossip.WithReplaceableMembers())
 		c.rng = rand.New(rand.NewPCG(seed, 1))

@@ -129,8 +129,9 @@ func TestSummariesMatchFullExchanges(t *testing.T) {
 }
 
 func testHistories(t *testing.T, seeds, exhaustiveSeeds uint64, withClients bool) {
+	rounds := testkit.Size(t, 400, 800)
 	if *exhaustive {
-		seeds = exhaustiveSeeds
+		seeds, rounds = exhaustiveSeeds, 800
 	} else if testkit.Slow() {
 		seeds = min(seeds, 4)
 	}
@@ -146,7 +147,7 @@ func testHistories(t *testing.T, seeds, exhaustiveSeeds uint64, withClients bool
 		if seed%3 == 2 {
 			h.start("node-0") // the same name, address and incarnation
 		}
-		for h.round = range 800 {
+		for h.round = range rounds {
 			if h.random.IntN(70) == 0 {
 				h.event()
 			}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/quorum/hints"
 	"github.com/stretchr/testify/require"
 )
@@ -33,7 +34,7 @@ func TestFindAgreesWithPending(t *testing.T) {
 	reopen := func() *hints.Log { return open(t, dir, hints.WithSync(-1), hints.WithMaxBytes(1<<20, 16<<10)) }
 	for _, s := range []finder{hints.NewMemory(1 << 20), reopen()} {
 		random := rand.New(rand.NewPCG(1, 2))
-		for step := range 1000 {
+		for step := range testkit.Size(t, 500, 1000) {
 			owner := fmt.Sprint("node-", random.IntN(2))
 			key := fmt.Sprint(random.IntN(5))
 			stored := pending(s, owner)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/stretchr/testify/require"
 )
@@ -18,7 +19,8 @@ func (n *network) conflicts() (reports []string) {
 }
 
 func TestNameConflictReports(t *testing.T) {
-	for _, interval := range []time.Duration{250 * time.Millisecond, time.Second} {
+	intervals := []time.Duration{time.Second, 250 * time.Millisecond}
+	for _, interval := range testkit.Size(t, intervals[:1], intervals) {
 		simulate(t, func(t *testing.T, n *network) {
 			all := n.cluster("abc", gossip.WithInterval(interval))
 			all = append(all, n.start("c", "c2", []string{"a"}, gossip.WithInterval(interval)))
