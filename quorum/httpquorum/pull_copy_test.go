@@ -92,6 +92,22 @@ func TestCopyAroundDamagedRows(t *testing.T) {
 	}
 }
 
+// A database's TTL can delete many rows that stay in the tree.
+func TestCopyBesideManyUnindexedRows(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		for i := range 500 {
+			c.nodes["b"].disk.tree.PutString(fmt.Sprint("expired-", i), nil)
+			c.nodes["c"].disk.tree.PutString(fmt.Sprint("expired-", i), nil)
+		}
+		c.wipe("a")
+		c.start("a")
+		require.Less(t, c.timeToCopy("a", 200), time.Second)
+		synctest.Sleep(11 * time.Second)
+		require.Zero(t, c.rejects("a"))
+		c.requireLogged("the refill is stuck", "Index.Key finds no key")
+	})
+}
+
 // limitLink makes b and c respond after roundTrip, over one link that takes perKB for each kilobyte.
 func (c *storeCluster) limitLink(roundTrip, perKB time.Duration) {
 	link := make(chan struct{}, 1)

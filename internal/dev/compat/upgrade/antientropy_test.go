@@ -60,6 +60,9 @@ func TestAntiEntropy(t *testing.T) {
 
 			client, err := httpquorum.NewClient(func(node string) string { return urls[node] }, httpquorum.WithoutAuthentication())
 			require.NoError(t, err)
+			_, _ = client.Get(t.Context(), quorum.Target{Node: "a", Owner: "a"}, "first") // waits for a to start
+			require.FileExists(t, filepath.Join(dir, "a"))
+
 			// copies writes 300 keys to one node, and waits for the other to have them.
 			copies := func(from, to, value string) {
 				for i := range 300 {
