@@ -18,3 +18,10 @@ func WriteProven(w http.ResponseWriter, r *http.Request, body []byte) {
 	w.Header().Set(proofHeader, id.proof(http.StatusOK, body))
 	_, _ = w.Write(body)
 }
+
+// LockedRows returns the number of row locks that s keeps in memory.
+func LockedRows(s *IndexedStore) int {
+	s.locks.mu.Lock()
+	defer s.locks.mu.Unlock()
+	return len(s.locks.inUse)
+}

@@ -44,22 +44,36 @@ func TestPruneRetiredActors(t *testing.T) {
 		return slices.Collect(c.Values())
 	}
 
+	// Stop one deploy short of the limit. Two concurrent writes then leave rows that cannot even be merged.
+	newActor := func() vclock.Actor { return vclock.NewActor(strings.Repeat("a", 1000)) }
 	var retired []string
-	running := vclock.NewActor(strings.Repeat("a", 1000))
-	err := write(0, running, "0")
-	for err == nil {
-		retired = append(retired, running.String())
-		running = vclock.NewActor(strings.Repeat("a", 1000))
-		err = write(len(retired)%3, running, fmt.Sprint(len(retired)))
+	for i := range 63 {
+		by := newActor()
+		require.NoError(t, write(i%3, by, "old"))
+		retired = append(retired, by.String())
 	}
-	require.ErrorContains(t, err, "clock has")
-
-	for owner := range owners {
-		_, err := edit(owner, func(local cart) cart { return local.Without(retired...) })
+	running := []vclock.Actor{newActor(), newActor()}
+	for owner, by := range running {
+		_, err := edit(owner, func(local cart) cart {
+			next, _ := local.Put(local.Context(), by, fmt.Sprint("from ", owner))
+			return next
+		})
 		require.NoError(t, err)
-		require.Equal(t, []string{fmt.Sprint(len(retired) - 1)}, values(owner))
 	}
-	require.NoError(t, write(0, running, "pruned"))
+	require.ErrorContains(t, write(0, running[0], "from 0"), "clock has")
+
+	var merged cart
+	for _, owner := range owners {
+		row, err := decodeCart([]byte(rowOf(t, owner, "cart")))
+		require.NoError(t, err)
+		merged = merged.Merge(row)
+	}
+	for owner := range owners {
+		_, err := edit(owner, func(cart) cart { return merged.Without(retired...) })
+		require.NoError(t, err)
+		require.ElementsMatch(t, []string{"from 0", "from 1"}, values(owner))
+	}
+	require.NoError(t, write(0, running[0], "pruned"))
 	for owner := range owners {
 		require.Equal(t, []string{"pruned"}, values(owner))
 	}
