@@ -11,8 +11,8 @@
 // failure, or have the constructor or the restore reject the change. Add an exception only for what the
 // library can neither fix nor detect.
 //
-// A failure prints its seed and the simplest history that still fails. To run one seed, or 20 times as
-// many as usual:
+// A failure prints its seed and the simplest history that still fails. To run one seed, or ten times as
+// many as CI does:
 //
 //	go test ./internal/dev/reconfigure -run TestRedisLimits -seed 120
 //	go test ./internal/dev/reconfigure -scale 20

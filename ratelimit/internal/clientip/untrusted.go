@@ -17,7 +17,7 @@ type ProxyCheck struct{ logged atomic.Bool }
 // Rejected examines a rejected request, so that allowed requests pay nothing. It logs if the key is a private peer's own,
 // although a forwarding header, which values reads, names a client with another key. keyFunc is the function to configure.
 func (c *ProxyCheck) Rejected(pkg, keyFunc string, peer netip.Addr, key string, values func(header string) []string) {
-	// A flood is mostly rejections, so the cheapest tests come first, and none of them allocates.
+	// A flood is mostly rejections, so the cheapest tests come first.
 	if peer = normalize(peer); !isInternal(peer) || c.logged.Load() {
 		return
 	}
