@@ -65,11 +65,15 @@ func TestRotatingOverload(t *testing.T) {
 			if rnd.IntN(perWindow) == 0 {
 				var b bytes.Buffer
 				must(r.WriteTo(&b))
-				require.Equal(t, must(r.MarshalBinary()), b.Bytes())
+				encoded := must(r.MarshalBinary())
+				require.Equal(t, encoded, b.Bytes())
 				restarted := windowed(n, time.Hour, panes)
 				must(restarted.ReadFrom(&b))
 				require.True(t, restarted.Equal(r))
 				r = restarted.Clone()
+				restarted.RotateAt(now)
+				restarted.AddHashAt(now.Add(time.Hour), 1)
+				require.Equal(t, must(r.MarshalBinary()), encoded, "a clone must share no overflow filter")
 			}
 		}
 	}
@@ -139,6 +143,9 @@ func TestRotatingRestartWithNewSettings(t *testing.T) {
 				now := midnight.Add(time.Hour)
 				require.Equal(t, 2*n, countRange(r, now, 0, 2*n))
 				require.False(t, r.AddHashAt(now, 7), "a redelivered key is not new")
+				if change == "longer window" {
+					require.Equal(t, 2*n, countRange(r, midnight.Add(5*time.Hour), 0, 2*n), "stored keys get the new window")
+				}
 
 				now = midnight.Add(24 * time.Hour)
 				require.True(t, addRange(r, now, 0, 5).Equal(addRange(create(), now, 0, 5)), "only the new settings remain")

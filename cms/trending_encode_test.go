@@ -23,4 +23,8 @@ func TestTrendingLayout(t *testing.T) {
 	item := encoded[88+8*4*3 : len(encoded)-8]
 	require.Equal(t, []uint64{7, f(1 + 4), 0}, []uint64{wordAt(item, 0), wordAt(item, 8), wordAt(item, 16)})
 	require.Equal(t, "\x05seven", string(item[24:]))
+
+	// Once a receiver has decoded, its size no longer comes from its constructor, so it accepts a smaller value.
+	require.NoError(t, k.UnmarshalBinary(must(must(cms.NewTrending(5, 10, cms.WithCounters(30))).MarshalBinary())))
+	require.NoError(t, k.UnmarshalBinary(encoded))
 }

@@ -69,12 +69,6 @@ func Murmur64A(key string, seed uint64) uint64 { return murmur64A(key, seed) }
 // Check returns an error if the cached union does not match the panes.
 func (w *Window) Check() error { return w.check() }
 
-// ClearTokens corrupts a sparse sketch by zeroing its tokens.
-func (s *Sketch) ClearTokens() { clear(s.tokens.list) }
-
-// ClearTokens corrupts a sparse sketch by zeroing its tokens.
-func (e *ExaLogLog) ClearTokens() { clear(e.tokens.list) }
-
 // Union returns the cached union of the panes.
 func (w *Window) Union() *Sketch { return w.union }
 
@@ -96,3 +90,9 @@ func (c *Concurrent) SetTokenTable(hs []uint64) {
 	}
 	c.sparse.table.Store(&table)
 }
+
+// HasSums reports whether Estimate can skip its scan of the registers.
+func (e *ExaLogLog) HasSums() bool { return e.sums != nil && len(e.regs) > 0 }
+
+// KeepsTokenStorage reports whether e would retain its sparse storage after it becomes dense.
+func (e *ExaLogLog) KeepsTokenStorage() bool { return e.reused }

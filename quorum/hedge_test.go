@@ -2,6 +2,7 @@ package quorum_test
 
 import (
 	"context"
+	"errors"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -313,6 +314,29 @@ func TestHedgeMaxAppliesToFirstRead(t *testing.T) {
 		}})
 		require.NoError(t, err)
 		require.Equal(t, 20*ms, time.Since(start))
+		closeAndCheck(t, c)
+	})
+}
+
+// Each hedge waits for the whole delay after the previous one, even if failures wake the read in between.
+func TestSuccessiveHedges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCoordinator(t, 4, 1, 4, quorum.WithHedge(quorum.Hedge{Max: 20 * ms}))
+		start := time.Now()
+		call := func(ctx context.Context, target quorum.Target) (string, error) {
+			switch target.Node {
+			case "a", "b": // the first call and the first hedge, which c then replaces
+				time.Sleep(time.Until(start.Add(25 * ms)))
+				return "", errors.New("down")
+			case "c":
+				<-ctx.Done()
+				return "", ctx.Err()
+			}
+			return target.Node, nil
+		}
+		_, err := quorum.Read(t.Context(), c, []string{"a", "b", "c", "d"}, quorum.Op[string]{Merge: keepFirst[string], Call: call})
+		require.NoError(t, err)
+		require.Equal(t, 40*ms, time.Since(start))
 		closeAndCheck(t, c)
 	})
 }

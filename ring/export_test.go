@@ -116,17 +116,33 @@ func LowerDecodeLimits() (undo func()) {
 // Place applies each set of per-node token counts in steps to a single placement, and returns the
 // final points and shares.
 func Place(nodes []Node, steps ...[]int) (points, shares []uint64) {
-	p := placement{c: new(config), nodes: nodes}
+	p := placeAll(nodes, steps)
+	return p.sorted(), p.share
+}
+
+// ChangesSinceRebuild is like Place, but returns the number of tokens that count toward the next rebuild.
+func ChangesSinceRebuild(nodes []Node, steps ...[]int) int { return placeAll(nodes, steps).changed }
+
+func placeAll(nodes []Node, steps [][]int) *placement {
+	p := &placement{c: new(config), nodes: nodes}
 	for _, counts := range steps {
 		if err := p.place(counts); err != nil {
 			panic(err)
 		}
 	}
-	return p.sorted(), p.share
+	return p
 }
 
-// Check checks all invariants of the ring.
-func (r *Ring) Check() error { return r.checkInvariants() }
-
-// Check checks all invariants of the table.
-func (t *Table) Check() error { return t.checkInvariants() }
+// SkipToRare advances the probe for h past n entries in rare zones, with nextRare and with next, and returns both
+// states. Without a rare zone, it does not advance.
+func SkipToRare(m *Maglev, h uint64, n int) (fast, slow any) {
+	a, b := m.probe(h), m.probe(h)
+	for i := 0; i < n && m.rare != nil; i++ {
+		a.nextRare()
+		b.next()
+		for m.rare.bits[b.entry>>6]>>(b.entry&63)&1 == 0 {
+			b.next()
+		}
+	}
+	return []uint64{uint64(a.jumps), a.entry}, []uint64{uint64(b.jumps), b.entry}
+}

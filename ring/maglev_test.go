@@ -92,6 +92,8 @@ func TestMaglevWithRareZones(t *testing.T) {
 		m := mustMaglev(t, nodes, ring.WithTableSize(1009))
 		for range testkit.Cases(t, 30) {
 			h := rng.Uint64()
+			fast, slow := ring.SkipToRare(m, h, 1+rng.IntN(8))
+			require.Equal(t, slow, fast, "trial %d", trial)
 			want := []string{}
 			for _, n := range applyZoneRule(ring.ProbeOrder(m, h)) {
 				want = append(want, n.ID)

@@ -191,6 +191,9 @@ func TestIncrementalPlacement(t *testing.T) {
 		require.Equal(t, wantShares, shares)
 	}
 
+	// Small changes add up, so that many rounds of them end in a rebuild.
+	require.Equal(t, 20, ring.ChangesSinceRebuild(ring.Nodes("a", "b"), []int{500, 500}, []int{510, 500}, []int{510, 490}))
+
 	// Start near the limit on colliding tokens, then add enough to exceed it.
 	nodes := ring.Nodes(collidingIDs(300)...)
 	for each := 60; each < 130; each++ {
