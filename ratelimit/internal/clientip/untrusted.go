@@ -3,7 +3,6 @@ package clientip
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -17,30 +16,40 @@ type ProxyCheck struct{ logged atomic.Bool }
 // Rejected examines a rejected request, so that allowed requests pay nothing. It logs if the key is a private peer's own,
 // although a forwarding header, which values reads, names a client with another key. keyFunc is the function to configure.
 func (c *ProxyCheck) Rejected(pkg, keyFunc string, peer netip.Addr, key string, values func(header string) []string) {
-	// A flood is mostly rejections, so the cheapest tests come first.
 	if peer = normalize(peer); !isInternal(peer) || c.logged.Load() {
-		return
-	}
-	if !slices.ContainsFunc(forwardingHeaders, func(header string) bool { return len(values(header)) > 0 }) {
 		return
 	}
 	keys := Finder{bits: 64}
 	own := string(keys.AppendKey(make([]byte, 0, MaxKey), peer))
-	if !strings.Contains(key, own) {
-		return
-	}
 	if !strings.HasSuffix(":"+key, ":"+own) && !strings.Contains(key, strconv.Itoa(len(own))+":"+own) { // as in "ip:"+own, or a part of Join
 		return
 	}
 	// Take the leftmost address, which middleware may have copied to the peer's.
 	trusted := []netip.Prefix{netip.PrefixFrom(netip.IPv4Unspecified(), 0), netip.PrefixFrom(netip.IPv6Unspecified(), 0)}
 	for _, header := range forwardingHeaders {
-		client, _ := resolveClient(peer, header, values(header), trusted) // peer, if the header is missing
+		forwarded := values(header)
+		if len(forwarded) == 0 {
+			continue
+		}
+		client, _ := resolveClient(peer, header, forwarded, trusted)
 		if client != peer && string(keys.AppendKey(nil, client)) != own && !c.logged.Swap(true) {
 			errlog.Print(fmt.Sprint(pkg, ": peer ", peer), "all clients behind a proxy share one limit", errlog.Text("the key ignores this peer's forwarding header; "+
 				"if it is your proxy, pass its subnet to "+keyFunc+", or use KeyByClientIP for a header other than X-Forwarded-For"))
 		}
 	}
+}
+
+// MayLog reports whether Rejected could log an HTTP request. It rules out a correct setup's rejections, which a flood
+// mostly consists of, without parsing remoteAddr.
+func MayLog(remoteAddr, key string, header map[string][]string) bool {
+	for _, name := range forwardingHeaders {
+		if len(header[name]) > 0 {
+			host, _, _ := strings.Cut(remoteAddr, ":")
+			isIPv4 := strings.Contains(host, ".") && '0' <= host[0] && host[0] <= '9'
+			return !isIPv4 || strings.Contains(key, host) // an IPv4 address is its own key
+		}
+	}
+	return false
 }
 
 var forwardingHeaders = []string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "Cf-Connecting-Ip", "True-Client-Ip"}
