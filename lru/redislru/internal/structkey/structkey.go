@@ -1,7 +1,7 @@
 // Package structkey converts struct keys without MarshalText to and from URL queries, such as
 // "Slug=x&Tenant=acme". Releases share that text through Redis, so it must never change.
 //
-// A parameter named key is a pointer to the struct.
+// Each function's key is a pointer to the struct.
 package structkey
 
 import (
@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 )
 
 // Text is implemented by pointers to types that marshal as text.
@@ -59,19 +58,10 @@ func isScalar(kind reflect.Kind) bool {
 	return kind == reflect.String || kind == reflect.Bool || reflect.Int <= kind && kind <= reflect.Uint64
 }
 
-// roundTrips caches the results of AlwaysRoundTrips.
-var roundTrips sync.Map
-
-// AlwaysRoundTrips reports whether t is a struct key for which Parse always undoes Format. Only a field's own
+// AlwaysRoundTrips reports whether key points to a struct for which Parse always undoes Format. Only a field's own
 // MarshalText can lose information.
-func AlwaysRoundTrips(t reflect.Type) bool {
-	always, ok := roundTrips.Load(t)
-	if !ok {
-		key := reflect.New(t).Interface()
-		always = Is(key) && !slices.ContainsFunc(appendFields(nil, "", key), func(f field) bool { return f.text != nil })
-		roundTrips.Store(t, always)
-	}
-	return always.(bool)
+func AlwaysRoundTrips(key any) bool {
+	return Is(key) && !slices.ContainsFunc(appendFields(nil, "", key), func(f field) bool { return f.text != nil })
 }
 
 // Shape returns the names and kinds of key's fields, as in "struct:ID=int&Tenant=string". Types with the same
