@@ -99,9 +99,10 @@ func TestCopyBesideManyUnindexedRows(t *testing.T) {
 			c.nodes["b"].disk.tree.PutString(fmt.Sprint("expired-", i), nil)
 			c.nodes["c"].disk.tree.PutString(fmt.Sprint("expired-", i), nil)
 		}
+		c.beforeRequest(slowRepair)
 		c.wipe("a")
 		c.start("a")
-		require.Less(t, c.timeToCopy("a", 200), time.Second)
+		require.Less(t, c.timeToCopy("a", 200), 2*time.Second)
 		synctest.Sleep(11 * time.Second)
 		require.Zero(t, c.rejects("a"))
 		c.requireLogged("the refill is stuck", "Index.Key finds no key")
