@@ -29,7 +29,7 @@ func openReplica(t *testing.T, table Table) *httpquorum.IndexedStore {
 }
 
 func TestTable(t *testing.T) {
-	_, table := newTable(t, "statement_timeout=30s")
+	_, table := newTable(t, "statement_timeout=30s idle_in_transaction_session_timeout=30s")
 	ctx, store := t.Context(), openReplica(t, table)
 	keys := []string{"", "cart", "\x00\xff", `\x41`, "A"}
 	for _, key := range keys {
