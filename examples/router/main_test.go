@@ -7,14 +7,12 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 // The output is deterministic, so the test compares exact numbers.
 func TestDemoOutput(t *testing.T) {
-	testkit.SkipUnlessLong(t, "long demo")
 	var out, stderr strings.Builder
 	require.NoError(t, run(nil, nil, &out, &stderr))
 	assert.Regexp(t, `^router: using demo data .*- to read standard input\n$`, stderr.String())
