@@ -69,9 +69,6 @@ func Murmur64A(key string, seed uint64) uint64 { return murmur64A(key, seed) }
 // Check returns an error if the cached union does not match the panes.
 func (w *Window) Check() error { return w.check() }
 
-// Union returns the cached union of the panes.
-func (w *Window) Union() *Sketch { return w.union }
-
 // TokenSet exposes tokenSet to the external tests.
 type TokenSet struct{ tokenSet }
 

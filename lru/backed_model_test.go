@@ -240,7 +240,7 @@ func scenarios() (all []scenario) {
 func TestBackedConsistency(t *testing.T) {
 	seeds := testkit.Size[uint64](t, 1, 6)
 	if testkit.Slow() {
-		seeds = 2
+		seeds = min(seeds, 2)
 	}
 	for i, sc := range scenarios() {
 		t.Run(fmt.Sprintf("%v/%d", sc.b.Writes, i), func(t *testing.T) {

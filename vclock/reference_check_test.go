@@ -2,7 +2,6 @@ package vclock
 
 import (
 	"fmt"
-	"maps"
 )
 
 // checkInvariants verifies that c is canonical: IDs are in ascending order, no counter is 0, and
@@ -40,34 +39,4 @@ func (s Siblings[T]) checkInvariants() error {
 		}
 	}
 	return s.seen.checkInvariants()
-}
-
-// checkInvariants verifies that every buffered message is waiting for an undelivered dependency,
-// and that buffered and counts are up to date. The caller must hold c.mu.
-func (c *Causal[M]) checkInvariants() error {
-	if len(c.buffered) > c.maxPending {
-		return fmt.Errorf("%d messages wait, want at most %d", len(c.buffered), c.maxPending)
-	}
-	waiting := 0
-	for missing, messages := range c.waiting {
-		if len(messages) == 0 || c.clock.Contains(missing) {
-			return fmt.Errorf("%d messages wait for message %d of %s, want at least one waiter and an undelivered dependency", len(messages), missing.N, quoteID(missing.ID))
-		}
-		waiting += len(messages)
-		for _, w := range messages {
-			switch {
-			case !c.buffered[w.dot] || c.clock.Contains(w.dot):
-				return fmt.Errorf("message %d of %s is waiting, but is not buffered or was already delivered", w.dot.N, quoteID(w.dot.ID))
-			case !w.stamp.Contains(missing) || missing == w.dot:
-				return fmt.Errorf("message %d of %s waits for message %d of %s, which is not one of its dependencies", w.dot.N, quoteID(w.dot.ID), missing.N, quoteID(missing.ID))
-			}
-		}
-	}
-	if waiting != len(c.buffered) {
-		return fmt.Errorf("%d messages wait, but %d are held in the buffer; want equal counts", waiting, len(c.buffered))
-	}
-	if c.counts != nil && !maps.Equal(c.counts, maps.Collect(c.clock.All())) {
-		return fmt.Errorf("cached counters are %v, but the clock is %v", c.counts, c.clock)
-	}
-	return c.clock.checkInvariants()
 }
