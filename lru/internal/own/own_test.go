@@ -52,7 +52,7 @@ func TestKeyWithoutStrings(t *testing.T) {
 		tenant int
 		row    [16]byte
 	}
-	key := id{tenant: 1000}
+	key := id{1000, [16]byte{1}}
 	boxed := any(key)
 	testkit.NoAllocs(t, "struct", func() { key = Key(key) })
 	testkit.NoAllocs(t, "interface", func() { boxed = Key(boxed) })
