@@ -4,11 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log"
 	"log/slog"
 	"net"
+	"strings"
 	"testing"
 
-	"github.com/distkit/distkit/internal/dev/testkit/logtest"
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 )
@@ -21,12 +22,14 @@ func (redisLog) Printf(ctx context.Context, format string, args ...any) {
 
 // This follows the advice in docs/metrics.md.
 func TestRedisLogger(t *testing.T) {
-	log := logtest.Capture(t)
+	var output strings.Builder
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(&output) // slog's default handler writes there
 	redis.SetLogger(redisLog{})
 	client := redis.NewClient(&redis.Options{MaxRetries: -1, DialerRetries: 1, Dialer: func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("no route")
 	}})
 	defer client.Close()
 	require.Error(t, client.Ping(t.Context()).Err())
-	require.Regexp(t, "WARN redis: .*no route", log.String())
+	require.Regexp(t, "WARN redis: .*no route", output.String())
 }
