@@ -111,6 +111,13 @@ func (d *disk) purge(key string) {
 	d.tree.DeleteString(key)
 }
 
+// edit runs f under the lock, so that a test can make the rows and the tree disagree.
+func (d *disk) edit(f func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	f()
+}
+
 func (d *disk) len() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()

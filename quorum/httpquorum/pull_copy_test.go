@@ -96,8 +96,9 @@ func TestCopyAroundDamagedRows(t *testing.T) {
 func TestCopyBesideManyUnindexedRows(t *testing.T) {
 	withStore(t, abc, func(t *testing.T, c *storeCluster) {
 		for i := range 500 {
-			c.nodes["b"].disk.tree.PutString(fmt.Sprint("expired-", i), nil)
-			c.nodes["c"].disk.tree.PutString(fmt.Sprint("expired-", i), nil)
+			for _, source := range []*disk{c.nodes["b"].disk, c.nodes["c"].disk} {
+				source.edit(func() { source.tree.PutString(fmt.Sprint("expired-", i), nil) })
+			}
 		}
 		c.beforeRequest(slowRepair)
 		c.wipe("a")
