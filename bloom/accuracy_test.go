@@ -15,7 +15,7 @@ import (
 // The measured false-positive rate must match the requested rate and the filter's own estimate.
 func TestFilterRate(t *testing.T) {
 	n, queries := 400_000, 4_000_000
-	if testkit.Slow() {
+	if testkit.Slow() || !testkit.Long(t) {
 		n, queries = 50_000, 400_000
 	}
 	for _, p := range []float64{0.3, 0.05, 0.01, 1e-3, 1e-4} {

@@ -40,7 +40,7 @@ func countRange(r *bloom.Rotating, at time.Time, lo, hi uint64) (n int) {
 
 // Up to 7n distinct keys arrive per window, evenly or in bursts, with repeats, restarts and copies.
 func TestRotatingOverload(t *testing.T) {
-	for seed := range testkit.Seeds(t, uint64(30)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 9, 30)) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		n, panes := []uint64{1, 10, 300}[seed%3], bloom.WithPanes(2+rnd.IntN(4))
 		r := windowed(n, time.Hour, panes)

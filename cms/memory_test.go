@@ -139,10 +139,11 @@ func TestTopKMemoryRecall(t *testing.T) {
 // With the counter count recommended by CountersFor, a TopK should find the 100 most frequent keys
 // even if the distribution is nearly flat. The numbers in docs/cms.md come from this test's log.
 func TestCountersForRecall(t *testing.T) {
+	testkit.SkipUnlessLong(t, "it needs a million events")
 	testkit.SkipIfShortOrInstrumented(t)
 	testkit.NotUnderRace(t)
 	const keys, events, k = 50_000, 1_000_000, 100
-	for _, exponent := range testkit.Size(t, []float64{0.5}, []float64{0.5, 0.7, 1, 1.3}) {
+	for _, exponent := range []float64{0.5, 0.7, 1, 1.3} {
 		next, stream, counts := testkit.Zipf(1, exponent, keys), make([]uint64, events), make([]uint64, keys)
 		for i := range stream {
 			stream[i] = next()

@@ -69,7 +69,7 @@ func overcounts(t *testing.T, s *cms.Sketch, truth countsByKey) (mean, worst, ov
 // IDs and for the keys of a single shard, whose hashes share some bits.
 func TestSketchErrorBound(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
-	baseline := 0.0
+	baseline, seeds := 0.0, testkit.Size[uint64](t, 1, 3)
 	for _, c := range []struct {
 		name string
 		id   func(i uint64) uint64
@@ -81,7 +81,7 @@ func TestSketchErrorBound(t *testing.T) {
 		{"a shard by modulo", func(i uint64) uint64 { return hash64.Integer(i)&^127 | 17 }},
 	} {
 		var mean float64
-		for seed := range testkit.Seeds(t, uint64(3)) {
+		for seed := range testkit.Seeds(t, seeds) {
 			s := must(cms.New(0.001, 0.01))
 			truth := countsByKey{}
 			next := testkit.Zipf(2+seed, 1, 20_000)
@@ -94,7 +94,7 @@ func TestSketchErrorBound(t *testing.T) {
 			_, maxRate := testkit.RateBounds(0.01, len(truth), 5)
 			require.LessOrEqual(t, overBound, maxRate, c.name)
 			require.LessOrEqual(t, worst, 3*float64(s.ErrorBound()), c.name)
-			mean += m / 3
+			mean += m / float64(seeds)
 		}
 		if baseline == 0 {
 			baseline = mean

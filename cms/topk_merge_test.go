@@ -15,6 +15,7 @@ import (
 // key leads by far, but is below the top 200 in every process. This tests the warning in the
 // TopK.Merge comment, and both of its remedies.
 func TestTopKMergeKeyBelowEveryPart(t *testing.T) {
+	testkit.SkipUnlessLong(t, "it merges 100 parts for each case")
 	testkit.SkipIfShortOrInstrumented(t)
 	const processes, sharedTotal = 100, 1000
 	merged := func(k int, sharedCount func(process int) int) *cms.TopK {

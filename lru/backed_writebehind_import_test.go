@@ -60,7 +60,7 @@ func TestWriteBehindImport(t *testing.T) {
 
 // The DirtyLimit that Backing.MaxSaves recommends keeps SaveAll's batches full.
 func TestWriteBehindImportWithFullBatches(t *testing.T) {
-	for _, connections := range []int{1, 2, 4} {
+	for _, connections := range testkit.Size(t, []int{2}, []int{1, 2, 4}) {
 		backing := lru.Backing[int]{Writes: lru.WriteBehind, MaxSaves: connections, DirtyLimit: 512 * connections}
 		runImport(t, backing, connections, 1, 3*time.Second, true)
 	}

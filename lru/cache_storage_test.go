@@ -36,7 +36,7 @@ func evictionAllocs(t *testing.T, capacity int, set func(key, value int) bool) f
 }
 
 func TestFullCacheAllocs(t *testing.T) {
-	const capacity = 10_000
+	capacity := testkit.Size(t, 2500, 10_000)
 	for _, p := range policies {
 		c := must(lru.New[int, int](capacity, lru.WithPolicy(p)))
 		assert.Zero(t, evictionAllocs(t, capacity, c.Set), "%v", p)
@@ -123,7 +123,9 @@ func TestPagedStorage(t *testing.T) {
 	testkit.NotUnderRace(t)
 	forcePagedStorage(t)
 	for _, p := range policies {
-		t.Run(p.String(), func(t *testing.T) { compareWithReference(t, p, 300, 5000, func(i int) int { return i }, nil) })
+		t.Run(p.String(), func(t *testing.T) {
+			compareWithReference(t, p, 300, 5000, func(i int) int { return i }, nil)
+		})
 	}
 	for name, opts := range map[string][]lru.Option{
 		"plain":            nil,
@@ -185,14 +187,14 @@ func TestGrowthAllocatesInSteps(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
 	for _, c := range []cache[uint64, largeValue]{must(lru.New[uint64, largeValue](1 << 18)), must(lru.NewConcurrent[uint64, largeValue](1<<18, lru.WithShards(1)))} {
 		maxBytes, before := uint64(0), allocated()
-		for i := range uint64(1 << 17) {
+		for i := range testkit.Size[uint64](t, 1<<16, 1<<17) {
 			c.Set(i, largeValue{})
 			if i%256 == 0 {
 				now := allocated()
 				maxBytes, before = max(maxBytes, now-before), now
 			}
 		}
-		assert.Less(t, maxBytes, uint64(16<<20), "bytes allocated per 256 insertions, out of 80 MiB in total")
+		assert.Less(t, maxBytes, uint64(16<<20), "bytes allocated per 256 insertions, out of at least 40 MiB in total")
 		check(t, c)
 	}
 }

@@ -39,7 +39,7 @@ func TestHitRatioAcrossCPUCounts(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
 	testkit.NotUnderRace(t)
 	zipf := testkit.Zipf(1, 0.9, 100_000)
-	keys := make([]uint64, 100_000)
+	keys := make([]uint64, testkit.Size(t, 30_000, 100_000))
 	for i := range keys {
 		keys[i] = zipf()
 	}

@@ -139,7 +139,7 @@ func TestAdaptiveWithMixedWeights(t *testing.T) {
 		popular[i] = zipf()
 	}
 
-	for _, sigma := range []float64{1, 2} {
+	for _, sigma := range testkit.Size(t, []float64{2}, []float64{1, 2}) {
 		r := rand.New(rand.NewPCG(1, 2))
 		sizes := make([]uint32, keys+1)
 		half := 0 // half the loop's total weight
@@ -214,6 +214,7 @@ func (*rowStore) Delete(context.Context, int) error    { return nil }
 
 func TestBackedIgnoresDeletedKeys(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
+	testkit.SkipUnlessLong(t, "the policy needs 100,000 requests to adapt")
 	for name, remove := range map[string]func(b *lru.Backed[int, int], key int){
 		"Delete":     func(b *lru.Backed[int, int], key int) { assert.NoError(t, b.Delete(t.Context(), key)) },
 		"Invalidate": func(b *lru.Backed[int, int], key int) { b.Invalidate(key) },
@@ -242,7 +243,7 @@ func TestHitRatioAtWithAbsentKeys(t *testing.T) {
 	} {
 		replay := func(c cache[int, int]) lru.Stats {
 			r := rand.New(rand.NewPCG(1, 2))
-			for range 100_000 {
+			for range testkit.Size(t, 40_000, 100_000) {
 				c.GetOrSet(r.IntN(2000), 0)
 				if r.IntN(2) == 0 {
 					write(c, r.IntN(2000))
@@ -435,7 +436,7 @@ func syntheticWorkloads(n int) map[string][]uint64 {
 // one percentage point below LRU's.
 func TestAdaptiveRegretAgainstLRU(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
-	n, capacities := 60_000, testkit.Size(t, []int{100}, []int{20, 100, 500, 2000})
+	n, capacities := testkit.Size(t, 20_000, 60_000), testkit.Size(t, []int{100}, []int{20, 100, 500, 2000})
 	if testkit.Slow() { // the test is single-threaded, so -race has nothing to find
 		n, capacities = 5000, []int{20, 100}
 	}

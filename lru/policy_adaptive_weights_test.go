@@ -105,7 +105,7 @@ func TestLargeWorkingSetReplacesSmallOne(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
 	const warmUp, requests = 1500, 500
 	for _, loop := range testkit.Size(t, []int{20_000}, []int{14_000, 20_000, 30_000}) {
-		for _, values := range []int{8, 25} {
+		for _, values := range testkit.Size(t, []int{25}, []int{8, 25}) {
 			caches := weightedCaches(randomSeed, 32*mB)
 			delete(caches, "sharded") // evicts from random shards, so a few values keep missing
 			for name, c := range caches {

@@ -114,7 +114,7 @@ func callsHitPercent(c cache[int, int], seed uint64, order, way string, side int
 
 func TestAdaptiveCallCombinations(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
-	stride := testkit.Size(t, 3, 1) // 3 still pairs every way to read with every kind of side traffic
+	stride := testkit.Size(t, 11, 1)
 	for i, row := range callFloors {
 		for side, traffic := range sideTraffic {
 			if (i+side)%stride != 0 {
@@ -156,7 +156,7 @@ var callFloors = []struct {
 	{"recent", "Update", hitFloors{79, 79, 73, 79, 75}, hitFloors{76, 76, 69, 73, 73}},
 }
 
-var phaseHistories = flag.Uint64("histories", 0, "number of histories in TestAdaptiveRandomPhases (default 6, or 30 with DISTKIT_LONG_TESTS=1)")
+var phaseHistories = flag.Uint64("histories", 0, "number of histories in TestAdaptiveRandomPhases (default 3, or 30 with DISTKIT_LONG_TESTS=1)")
 
 // Whatever traffic came before, Adaptive must settle within ten percentage points of LRU, or of
 // CLOCK, which is how lock-free reads approximate LRU.

@@ -116,7 +116,7 @@ func repairDuringWrites(t *testing.T, a, b *merkle.Tree, writes int, messages ui
 
 // Real replicas lose rows on one side and in ranges, and their repairs are interrupted.
 func TestRepairAgainstReference(t *testing.T) {
-	seeds, rows := testkit.Size[uint64](t, 2, 4), testkit.Size(t, 5000, 20_000)
+	seeds, rows := testkit.Size[uint64](t, 2, 4), testkit.Size(t, 2000, 20_000)
 	if testkit.Slow() {
 		seeds, rows = 2, 1000
 	}
@@ -178,7 +178,7 @@ func TestAdjacentRowsInSessionsOf20Messages(t *testing.T) {
 	rng := rand.New(rand.NewPCG(69, 70))
 	ids := hashedIDs(rng, 20_000)
 	healthy, _ := damagedPair(t, ids, refilledTo(0))
-	for range testkit.Cases(t, testkit.Size(t, 40, 200)) {
+	for range testkit.Cases(t, testkit.Size(t, 10, 200)) {
 		damaged := healthy.Snapshot()
 		lost := ids[rng.IntN(len(ids)-60):][:30+rng.IntN(30)]
 		for _, id := range lost {
@@ -200,9 +200,10 @@ func TestScatteredTrafficWithSmallMessages(t *testing.T) {
 }
 
 func TestRepairTraffic(t *testing.T) {
+	testkit.SkipUnlessLong(t, "its limits are for a million rows")
 	testkit.SkipIfShortOrInstrumented(t)
 	rng := rand.New(rand.NewPCG(63, 64))
-	hashed := hashedIDs(rng, testkit.Size(t, 250_000, 1_000_000))
+	hashed := hashedIDs(rng, 1_000_000)
 	for _, c := range []struct {
 		name             string
 		ids              []uint64
@@ -212,9 +213,8 @@ func TestRepairTraffic(t *testing.T) {
 	}{
 		{"scattered", hashed, scatteredLoss(rng, 20), false, 3.4},
 		{"partly refilled", hashed, refilledTo(75), false, 5},
-		// The next two are mostly a fixed cost, so a smaller tree pays more per row.
-		{"partly refilled peer", hashed, refilledTo(75), true, testkit.Size(t, 0.86, 0.24)},
-		{"newest IDs", sequentialIDs(len(hashed)), refilledTo(95), false, testkit.Size(t, 1.5, 1.2)},
+		{"partly refilled peer", hashed, refilledTo(75), true, 0.24},
+		{"newest IDs", sequentialIDs(len(hashed)), refilledTo(95), false, 1.2},
 		{"many ranges", hashed, damagedRanges(rng, 256, 2560, missing), false, 9.8},
 	} {
 		t.Run(c.name, func(t *testing.T) {

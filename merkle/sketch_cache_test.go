@@ -42,7 +42,7 @@ func TestCachedSketchInvalidation(t *testing.T) {
 		for i := range uint64(30_000) {
 			a.PutHash(rng.Uint64(), i)
 		}
-		for range 60 {
+		for range testkit.Size(t, 25, 60) {
 			r := merkle.Range{Start: rng.Uint64()}
 			r.End = r.Start + rng.Uint64()>>rng.IntN(64)
 			switch rng.IntN(5) {

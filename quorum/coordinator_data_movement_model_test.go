@@ -52,7 +52,7 @@ func TestRingChangeSkipsProcesses(t *testing.T) {
 	} {
 		t.Run(fmt.Sprintf("N=%d/%s to %s", tt.n, tt.before, tt.after), func(t *testing.T) {
 			c := newRingChange(t, tt.n, tt.before, tt.after)
-			for seed := range testkit.Seeds(t, testkit.Size(t, uint64(50), 200)) {
+			for seed := range testkit.Seeds(t, testkit.Size(t, uint64(15), 200)) {
 				for _, rule := range []skipRule{{stop: true}, {epochs: true}} {
 					require.NoError(t, c.simulate(rule, seed, nil), "%+v", rule)
 					require.NoError(t, c.simulate(rule, seed, c.removed), "%+v with dead nodes", rule)

@@ -42,7 +42,7 @@ func longTailRead(seed uint64) func(context.Context, quorum.Target) (int, error)
 func TestHedgeReducesTailLatency(t *testing.T) {
 	testkit.NotUnderRace(t)
 	synctest.Test(t, func(t *testing.T) {
-		const reads = 20_000
+		reads := testkit.Size(t, 8000, 20_000)
 		var times [2][]time.Duration
 		var calls [2]float64
 		for i, opts := range [][]quorum.Option{nil, {quorum.WithHedge(quorum.Hedge{})}} {

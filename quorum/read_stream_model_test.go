@@ -97,7 +97,7 @@ func randomStreamOp(rng *rand.Rand, opened func(*fakeStream)) quorum.Op[*fakeStr
 // Every value is either a reply that lives as long as the caller's context, or is canceled and
 // discarded once. The contexts of failed calls are canceled too.
 func TestStreamWithRandomFaults(t *testing.T) {
-	for seed := range testkit.Seeds(t, testkit.Size(t, uint64(1000), 3000)) {
+	for seed := range testkit.Seeds(t, testkit.Size(t, uint64(300), 3000)) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			c := randomStreamCoordinator(t, rng)

@@ -62,7 +62,7 @@ func (x bulkImport) run(t *testing.T, c *quorum.Coordinator) (lost int64, took t
 // At W = 2, an import outruns the slow replica, and only Stats.Missed shows it. With the recipe in
 // docs/batch.md, it stores every copy at that replica's speed.
 func TestImportWithSlowReplica(t *testing.T) {
-	for seed := range testkit.Seeds(t, uint64(6)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 2, 6)) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		x := bulkImport{
 			writes:  1000,

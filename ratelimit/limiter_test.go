@@ -39,7 +39,7 @@ func TestLimiterAgainstReference(t *testing.T) {
 					l.Burst = 0
 					l.Period = l.Period + time.Millisecond
 				}
-				checkAgainstReference(t, rnd, l, a, 150)
+				checkAgainstReference(t, rnd, l, a, testkit.Size(t, 60, 150))
 			}
 		})
 	}

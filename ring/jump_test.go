@@ -56,7 +56,7 @@ func TestJumpBucketCountLimits(t *testing.T) {
 func TestJumpMonotonicity(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 13))
 	for name, jump := range map[string]func(uint64, int) int{"Jump": ring.Jump, "JumpBack": ring.JumpBack} {
-		for range testkit.Cases(t, 300) {
+		for range testkit.Cases(t, testkit.Size(t, 60, 300)) {
 			h := rng.Uint64()
 			last := 0
 			for n := 1; n < 600; n++ {

@@ -125,7 +125,7 @@ func TestGradualZoneRollout(t *testing.T) {
 // Ranges must agree with them.
 func TestSomeNodesWithoutZone(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	for trial := range testkit.Cases(t, 60) {
+	for trial := range testkit.Cases(t, testkit.Size(t, 18, 60)) {
 		var nodes []ring.Node
 		for zone, size := range [][]int{{4, 3}, {70, 1, 1, 2}, {5, 4, 3, 2, 1}, {9}, {1, 1, 1}, {40, 40, 1}}[trial%6] {
 			for i := range size {

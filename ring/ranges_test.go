@@ -75,7 +75,7 @@ func boundaryHashes(tokenLists ...[]referenceToken) []uint64 {
 
 func TestRangesAgainstReference(t *testing.T) {
 	testkit.NotUnderRace(t)
-	ws, rs := randomRings(t, 1, testkit.Size(t, 15, 60))
+	ws, rs := randomRings(t, 1, testkit.Size(t, 6, 60))
 	for i, w := range ws {
 		r, tokens := rs[i], w.sortedTokens()
 		for _, n := range []int{1, 2, 3, len(w.nodes), len(w.nodes) + 1} {

@@ -166,7 +166,7 @@ func TestIncrementalPlacement(t *testing.T) {
 	testkit.NotUnderRace(t)
 	require.Equal(t, defaultTokens(nil, ring.Node{ID: collidingIDs(3)[2]}, 9), defaultTokens(nil, ring.Node{ID: collidingIDs(1)[0]}, 11)[2:])
 	rng := rand.New(rand.NewPCG(4, 18))
-	for range testkit.Cases(t, testkit.Size(t, 15, 60)) {
+	for range testkit.Cases(t, testkit.Size(t, 6, 60)) {
 		n := 2 + rng.IntN(400)
 		nodes := ring.Nodes(nodeIDs(n)...)
 		if rng.IntN(2) == 0 {
@@ -223,7 +223,7 @@ func TestToleranceIncrementalMatchesRebuild(t *testing.T) {
 					"uneven":  func(i int) float64 { return float64(int(1) << (i % 3)) },
 					"uniform": func(int) float64 { return 0.1 + rng.Float64() },
 				} {
-					if n*virtual > testkit.Size(t, 2000, 30_000) {
+					if n*virtual > testkit.Size(t, 700, 30_000) {
 						continue
 					}
 					nodes := ring.Nodes(nodeIDs(n)...)

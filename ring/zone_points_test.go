@@ -56,7 +56,7 @@ func TestRingWithRareZones(t *testing.T) {
 			nodes = append(nodes, ring.Nodes("alone", "and alone")...)
 		}
 		r := mustNew(t, nodes, ring.WithVirtualNodes(1+rng.IntN(40)))
-		for range 30 {
+		for range testkit.Size(t, 10, 30) {
 			h := rng.Uint64()
 			want := referencePreferenceList(r, h)
 			for _, n := range []int{1, 2, 3, 4, 5, 8, 9, 20, len(nodes)} {

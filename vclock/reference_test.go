@@ -121,7 +121,7 @@ func TestClockMatchesReference(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 2))
 	orderings := map[vclock.Ordering]int{}
-	pairs := testkit.Size(t, 4000, 20_000)
+	pairs := testkit.Size(t, 1500, 20_000)
 	for range testkit.Cases(t, pairs) {
 		ta := randomReference(rng)
 		tb := ta.mutate(rng)

@@ -125,6 +125,9 @@ func TestNewSystemWithManyNodes(t *testing.T) {
 	require.ErrorIs(t, err, expr.ErrDisjoint)
 	_, err = expr.NewSystem(expr.Grid(rows...), expr.Grid(rows...).Dual())
 	require.NoError(t, err)
+	if !testkit.Long(t) {
+		return // reaching the complexity limit takes seconds
+	}
 	// Nodes are ordered row by row, so the intersection check would have to track 2^20 combinations
 	// of partial columns.
 	columns := make([]expr.Expr, 20)

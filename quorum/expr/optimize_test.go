@@ -108,7 +108,7 @@ func TestKnownLoads(t *testing.T) {
 // because the dual prices behind the bound prove that no strategy has a lower load.
 func TestOptimizeReachesLowerBound(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 8))
-	for range testkit.Cases(t, 150) {
+	for range testkit.Cases(t, testkit.Size(t, 40, 150)) {
 		e := randomExpr(rng, len(names), 3)
 		capacity := map[string][2]float64{}
 		for _, name := range names {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/quorum/gossip"
 	"github.com/stretchr/testify/require"
 )
@@ -251,7 +252,7 @@ func TestStaleMessagesBeyondMaxNodes(t *testing.T) {
 	a := newTable(t, "a", gossip.WithMaxNodes(limit))
 	require.NoError(t, a.Join("a", 1, ""))
 	var old [][]byte
-	for i := range 15 * limit {
+	for i := range testkit.Size(t, 5, 15) * limit {
 		name := fmt.Sprint("worker-", i)
 		require.NoError(t, a.Join(name, 1, ""))
 		old = append(old, mustDelta(t, a, new(gossip.Table).AppendDigest(nil)))
@@ -341,7 +342,7 @@ func TestNewNodeLearnsDepartures(t *testing.T) {
 // forget a departure. A fifth pod runs throughout. Departures must still expire.
 func TestDeparturesExpireUnderPodChurn(t *testing.T) {
 	c := newCluster(t, 5, gossip.WithReplaceableMembers())
-	for i := range 6 * 24 {
+	for i := range 6 * testkit.Size(t, 8, 24) {
 		c.rounds(10)
 		old := c.tables[1+i%4]
 		require.NoError(t, old.Leave(old.Name()))

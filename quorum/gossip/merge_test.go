@@ -28,7 +28,7 @@ func dumpMembers(tab *gossip.Table, now time.Time) string {
 func TestMergeOrderIndependence(t *testing.T) {
 	testkit.NotUnderRace(t)
 	suspicions := 0
-	for seed := range testkit.Seeds(t, uint64(60)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 20, 60)) {
 		c := newCluster(t, 6)
 		c.rng = rand.New(rand.NewPCG(seed, 3))
 		for _, tab := range c.tables {

@@ -129,7 +129,7 @@ func TestSummariesMatchFullExchanges(t *testing.T) {
 }
 
 func testHistories(t *testing.T, seeds, exhaustiveSeeds uint64, withClients bool) {
-	rounds := testkit.Size(t, 400, 800)
+	rounds := testkit.Size(t, 200, 800)
 	if *exhaustive {
 		seeds, rounds = exhaustiveSeeds, 800
 	} else if testkit.Slow() {

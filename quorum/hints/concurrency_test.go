@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/quorum/hints"
 	"github.com/stretchr/testify/require"
 )
@@ -18,7 +19,7 @@ import (
 // Latency variation must not be mistaken for queueing. If the owner has no queue, replay
 // concurrency must stay high for every latency distribution.
 func TestReplayWithVariableLatency(t *testing.T) {
-	const n = 10_000
+	n := testkit.Size(t, 4000, 10_000)
 	for name, millis := range map[string]func(r *rand.Rand, i int) float64{
 		"constant":                 func(*rand.Rand, int) float64 { return 100 },
 		"exponential":              func(r *rand.Rand, _ int) float64 { return 100 * r.ExpFloat64() },

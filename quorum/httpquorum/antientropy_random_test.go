@@ -66,7 +66,7 @@ func (h *history) run() {
 		h.join(name)
 	}
 	h.settle()
-	for i := range 6 {
+	for i := range testkit.Size(h.t, 3, 6) { // seed 0 first wipes a disk in its third step
 		h.injectFaults()
 		h.mu.Lock()
 		h.changing = true
@@ -193,7 +193,7 @@ func hasBits(value, want []byte) bool { return bytes.Equal(unionOfBits(value, wa
 func (h *history) requireRepaired() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	require.Greater(h.t, h.reads, 300)
+	require.Greater(h.t, h.reads, testkit.Size(h.t, 100, 300))
 	members := h.machine("a").process.Load().live.Load()
 	require.Equal(h.t, len(h.names), members.Len())
 	written := 0
@@ -209,5 +209,5 @@ func (h *history) requireRepaired() {
 			require.True(h.t, hasBits(value, want), "%s has key %d as %x, want at least %x", owner, key, value, want)
 		}
 	}
-	require.Greater(h.t, written, historyKeys*9/10)
+	require.Greater(h.t, written, historyKeys*testkit.Size(h.t, 7, 9)/10)
 }

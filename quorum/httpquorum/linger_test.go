@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/quorum/httpquorum"
 	"github.com/stretchr/testify/require"
@@ -36,7 +37,7 @@ func TestBlackholedHost(t *testing.T) {
 	withPipeNetwork(t, [3]time.Duration{ms, ms}, func(t *testing.T, p *pipeNetwork, client *httpquorum.Client) {
 		p.blackholed = "c:80"
 		before := runtime.NumGoroutine()
-		require.Zero(t, readMany(t, client, 1, 1000, time.Second))
+		require.Zero(t, readMany(t, client, 1, testkit.Size(t, 300, 1000), time.Second))
 		synctest.Wait()
 		require.Less(t, runtime.NumGoroutine()-before, 70)
 

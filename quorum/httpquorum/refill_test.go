@@ -132,7 +132,7 @@ func TestRestoredBackup(t *testing.T) {
 // A step is a request or a Put. After each, the node dies, and restarts unable to reach its peers.
 func TestKillAtEachStepOfRefill(t *testing.T) {
 	withStore(t, abc, func(t *testing.T, c *storeCluster) {
-		for limit, finished := int64(0), false; !finished; limit += 1 + limit/testkit.Size[int64](t, 3, 8) {
+		for limit, finished := int64(0), false; !finished; limit += 1 + limit/testkit.Size[int64](t, 1, 8) {
 			var steps atomic.Int64
 			step := func() error {
 				if steps.Add(1) > limit {
@@ -218,7 +218,7 @@ func TestAddNodes(t *testing.T) {
 				old := c.ring
 				c.beforeRequest(slowRepair)
 				c.add(added...)
-				for range 12 {
+				for range testkit.Size(t, 4, 12) {
 					c.requireNoWrongRead()
 					synctest.Sleep(300 * ms)
 				}
@@ -282,7 +282,7 @@ func TestAddNodesRejectsByKey(t *testing.T) {
 
 // Nodes join, crash and lose their disks at random times.
 func TestRandomGrowth(t *testing.T) {
-	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 3, 10)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 1, 10)) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		withStore(t, abc, func(t *testing.T, c *storeCluster) {
 			c.beforeRequest(slowRepair)

@@ -92,7 +92,7 @@ func TestPacingWithWorkerPool(t *testing.T) {
 // Eight goroutines share 12 requests per minute. The wait that gives each of them a turn depends on the
 // server's algorithm and headers.
 func TestPacingMaxWaitWithEachAlgorithm(t *testing.T) {
-	const items, workers = 400, 8
+	items, workers := testkit.Size(t, 120, 400), 8
 	for _, c := range []struct {
 		algorithm        ratelimit.Algorithm
 		headers          headerStyle

@@ -187,7 +187,7 @@ func TestPacingWithFastLimit(t *testing.T) {
 		ratelimit.PerSecond(10).WithBurst(2),
 		ratelimit.PerMinute(420).WithBurst(3),
 	} {
-		for range 3 {
+		for range testkit.Size(t, 1, 3) {
 			const items = 600
 			api := limitedAPI{limit, ratelimit.TokenBucket, ietfHeaders, time.Duration(1+rnd.IntN(150)) * time.Millisecond}
 			workers := 4 + rnd.IntN(13)

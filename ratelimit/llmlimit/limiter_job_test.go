@@ -32,7 +32,7 @@ func TestChangingWorkload(t *testing.T) {
 			var calls, rejected int
 			for seed := range testkit.Seeds(t, testkit.Size(t, uint64(1), 5)) {
 				workload := llmsim.Changing(seed)
-				for _, requestsPerMinute := range []int64{30, 120, 600} {
+				for _, requestsPerMinute := range testkit.Size(t, []int64{120}, []int64{30, 120, 600}) {
 					result := runJob(t, p.WithRequests(requestsPerMinute), workload)
 					assert.Greater(t, result.QuotaUsed, 0.82, "%d requests per minute", requestsPerMinute)
 					calls += len(workload)
@@ -86,7 +86,8 @@ func TestBooleansLeftFalse(t *testing.T) {
 	calls := llmsim.Changing(0)
 	for _, p := range llmsim.Providers() {
 		t.Run(p.Name, func(t *testing.T) {
-			for _, keep := range []struct{ bucket, actual bool }{{false, false}, {true, false}, {false, true}} {
+			kept := []struct{ bucket, actual bool }{{false, false}, {true, false}, {false, true}}
+			for _, keep := range testkit.Size(t, kept[:1], kept) {
 				p := p.WithRequests(600)
 				p.Limits.TokenBucket = p.Limits.TokenBucket && keep.bucket
 				p.Limits.CountsActualOutput = p.Limits.CountsActualOutput && keep.actual
@@ -104,7 +105,7 @@ func TestSharedAccount(t *testing.T) {
 		t.Run(p.Name, func(t *testing.T) {
 			p := p.WithRequests(600)
 			run := func(job llmsim.SharedJob) (result llmsim.SharedResult) {
-				job.Calls, job.PerToken = 1500, 20*time.Millisecond
+				job.Calls, job.PerToken = testkit.Size(t, 700, 1500), 20*time.Millisecond
 				synctest.Test(t, func(t *testing.T) { result = p.RunShared(t.Context(), 0, job, must(llmlimit.New(p.Limits))) })
 				t.Logf("%+v: %+v", job, result)
 				return result

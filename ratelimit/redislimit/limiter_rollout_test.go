@@ -17,7 +17,7 @@ import (
 // Old and new servers share a client that stays within both limits, so neither may reject it.
 func TestRolloutOfShorterLimit(t *testing.T) {
 	testkit.NotUnderRace(t)
-	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 6, 60)) {
+	for seed := range testkit.Seeds(t, testkit.Size[uint64](t, 3, 60)) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		s := newMorningStore(t)
 		a := ratelimit.Algorithm(seed % 3)

@@ -64,7 +64,7 @@ func TestLLMChatBesideJob(t *testing.T) {
 				chat := p.Limits
 				chat.Interactive = true
 				job := llmsim.SharedJob{
-					Calls: testkit.Size(t, 120, 600), Workers: 64, Stream: true, PerToken: 20 * time.Millisecond,
+					Calls: testkit.Size(t, 80, 600), Workers: 64, Stream: true, PerToken: 20 * time.Millisecond,
 					Prompt: 5000, TeamShare: 0.1, ChatShare: 0.3, ChatLimiter: store.newLLM(t, chat),
 				}
 				result := p.RunShared(t.Context(), 0, job, store.newFleet(t, p.Limits)...)

@@ -33,7 +33,7 @@ var scopes = []scope{
 // In every interleaving, a purged value stays deleted and no other write is lost.
 func TestEpochModel(t *testing.T) {
 	testkit.SkipIfShortOrInstrumented(t)
-	for _, s := range testkit.Size(t, scopes[:4], scopes) {
+	for _, s := range testkit.Size(t, scopes[:3], scopes) {
 		states, violation := model{s, wholeRule}.explore()
 		assert.Empty(t, violation)
 		t.Logf("%+v: %d states", s, states)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/internal/wire"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/ring"
 	"github.com/distkit/distkit/vclock"
@@ -64,7 +65,7 @@ func TestRepairWipedDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, client := startGroup(t, defaultSettings)
 		value := []byte(strings.Repeat("v", 2000))
-		for i := range 500 {
+		for i := range testkit.Size(t, 200, 500) {
 			_, err := client.Put(t.Context(), fmt.Sprint("key", i), vclock.Clock{}, value)
 			require.NoError(t, err)
 		}

@@ -89,7 +89,7 @@ func (s *nemesis) run(seed uint64) {
 	s.setLinks(s.link)
 	length := nemesisTime
 	if *nemesisSeeds == 0 {
-		length = testkit.Size(s.t, nemesisTime/2, nemesisTime)
+		length = testkit.Size(s.t, nemesisTime/4, nemesisTime)
 	}
 	ctx, cancel := context.WithTimeout(s.t.Context(), length)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/distkit/distkit/cms"
 	"github.com/distkit/distkit/examples/internal/storage"
+	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -57,7 +58,8 @@ func TestUsageRejectsInvalidUpdates(t *testing.T) {
 	other.add("key", "client")
 	good, err := other.newerThan(nil)
 	require.NoError(t, err)
-	for n := range good {
+	stride := testkit.Size(t, 7, 1)
+	for n := 0; n < len(good); n += stride {
 		assert.Error(t, u.mergeUpdate(good[:len(good)-1-n/2]))
 		bad := slices.Clone(good)
 		bad[n] ^= 1

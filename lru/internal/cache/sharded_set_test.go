@@ -39,7 +39,7 @@ func TestSetFastPathMatchesGeneralPath(t *testing.T) {
 }
 
 func compareBothPaths(t *testing.T, p Policy, ttls TTLOptions[int, int]) {
-	const calls = 3000
+	calls := testkit.Size(t, 1000, 3000)
 	var fast, general Sharded[int, int]
 	for _, sc := range []*Sharded[int, int]{&fast, &general} {
 		config := newConfig[int, int](40, p, 1)

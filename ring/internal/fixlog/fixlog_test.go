@@ -41,7 +41,7 @@ func TestNegLog2(t *testing.T) {
 	testkit.NotUnderRace(t)
 	rng := rand.New(rand.NewPCG(1, 14))
 	worst := 0.0
-	for i := range 20_000 {
+	for i := range testkit.Size(t, 3200, 20_000) {
 		u := max(1, rng.Uint64()>>(i%64))
 		x := new(big.Float).SetPrec(300).SetUint64(u)
 		exponent := x.MantExp(x) // x = m * 2^exponent, with 1/2 <= m < 1

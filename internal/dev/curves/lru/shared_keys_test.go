@@ -68,6 +68,7 @@ func TestSharedKeys(t *testing.T) {
 				Duration: 25 * time.Second,
 				Recovery: 2 * time.Second,
 				Gate:     []float64{1.1},
+				Long:     mode == lru.WriteAround,
 				Except: curves.Exception{
 					Reason:  "loads triggered by failed writes compete with other writes for connections",
 					From:    0.9,

@@ -73,7 +73,7 @@ func TestSocketsToVanishedHost(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *curves.World) {
 				c := cluster{workers: 10, service: ms, vanished: true}.startCoordinator(t, w)
-				for i := range 1000 {
+				for i := range testkit.Size(t, 300, 1000) {
 					ctx, cancel := context.WithTimeout(t.Context(), 500*ms)
 					require.NoError(t, operation(c, ctx, i))
 					cancel()

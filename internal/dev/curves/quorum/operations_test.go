@@ -84,7 +84,7 @@ func TestReads(t *testing.T) {
 		"for minutes":              {},
 		"slow replicas":            {Gate: []float64{0.5}, Long: true},
 		"80 ms away":               {Gate: []float64{0.5}, Long: true, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.04}},
-		"200 ms away":              {Gate: []float64{0.5}, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
+		"200 ms away":              {Gate: []float64{0.5}, Long: true, Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
 		"one slow replica":         {Except: curves.Exception{Reason: lingeringReads, Work: 230}},
 		"one hangs behind a proxy": {Except: curves.Exception{Reason: lingeringReads, Work: 200}},
 		"one drops packets":        {},
@@ -95,7 +95,7 @@ func TestReads(t *testing.T) {
 
 func TestHedgedReads(t *testing.T) {
 	operation{opts: []quorum.Option{quorum.WithHedge(quorum.Hedge{})}}.check(t, map[string]curves.Curve{
-		"near":        {Gate: []float64{2}},
+		"near":        {Gate: []float64{2}, Long: true},
 		"for minutes": {},
 		"200 ms away": {
 			// At 4x capacity, goodput varies from 33% to 68% of the baseline's between runs.
@@ -129,7 +129,7 @@ func TestWrites(t *testing.T) {
 
 func TestSloppyWrites(t *testing.T) {
 	operation{write: true, opts: []quorum.Option{quorum.WithSloppy(1)}, fallback: "d"}.check(t, map[string]curves.Curve{
-		"near":              {Gate: []float64{2}},
+		"near":              {Gate: []float64{2}, Long: true},
 		"200 ms away":       {Except: curves.Exception{Reason: coldStart, From: 0.9, Failed: 0.08}},
 		"one drops packets": {},
 	})

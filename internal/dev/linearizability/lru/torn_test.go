@@ -48,7 +48,7 @@ func TestReadsAreNeverTorn(t *testing.T) {
 						}
 					})
 				}
-				for write := range uint32(30_000) {
+				for write := range testkit.Size[uint32](t, 10_000, 30_000) {
 					c.Set(write%keys, stamp(write%keys, write))
 				}
 				done.Store(true)

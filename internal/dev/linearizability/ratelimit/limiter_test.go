@@ -141,7 +141,7 @@ var limiterOps = []opKind{opTake, opTake, opTake, opTakeUpTo, opPeek, opReserve,
 // A model bug that affects only rare operation orders would make the concurrent tests flaky. This
 // test looks for such bugs deterministically, by comparing the model with a Limiter sequentially.
 func TestLimiterMatchesModel(t *testing.T) {
-	for seed := range uint64(10_000) {
+	for seed := range testkit.Size[uint64](t, 2000, 10_000) {
 		rnd := rand.New(rand.NewPCG(seed, 9))
 		l := must(ratelimit.New(modelLimits[0]))
 		var clients [modelClients]client
