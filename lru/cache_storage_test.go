@@ -123,9 +123,7 @@ func TestPagedStorage(t *testing.T) {
 	testkit.NotUnderRace(t)
 	forcePagedStorage(t)
 	for _, p := range policies {
-		t.Run(p.String(), func(t *testing.T) {
-			compareWithReference(t, p, 300, 5000, func(i int) int { return i }, nil)
-		})
+		t.Run(p.String(), func(t *testing.T) { compareWithReference(t, p, 300, 5000, func(i int) int { return i }, nil) })
 	}
 	for name, opts := range map[string][]lru.Option{
 		"plain":            nil,

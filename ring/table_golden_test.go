@@ -14,7 +14,6 @@ import (
 // Pruning must not change which of the many optimal tables Rebalance picks. The expected checksum
 // comes from release d6f9337, which visited every partition on every pass.
 func TestGoldenRebalanceChecksum(t *testing.T) {
-	testkit.SkipUnlessLong(t, "the checksum covers 240 rebalances")
 	testkit.NotUnderRace(t)
 	encodings := xxhash.New()
 	for seed := range uint64(60) {
