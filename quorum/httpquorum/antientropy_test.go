@@ -143,40 +143,31 @@ func TestLogOfFailingRepair(t *testing.T) {
 	})
 }
 
-// Nodes get the option one at a time. An older release is like a node without it, except that it ignores a
-// POST's body. internal/dev/compat runs the real one.
-func TestRollingUpgrade(t *testing.T) {
-	for _, older := range []bool{false, true} {
-		withStore(t, abc, func(t *testing.T, c *storeCluster) {
-			downgrade := func(name string) {
-				c.kill(name)
-				h, err := httpquorum.NewHandler(name, c.nodes[name].disk, nil, httpquorum.WithSecret(secret))
-				require.NoError(t, err)
-				c.serving.Store(name, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					if older && r.Method == http.MethodPost {
-						r = r.Clone(r.Context())
-						r.Body = http.NoBody
-					}
-					h.ServeHTTP(w, r)
-				}))
-			}
-			for _, name := range abc {
-				downgrade(name)
-			}
-			for _, name := range abc {
-				c.start(name)
-				c.requireReadable()
-				synctest.Sleep(2 * time.Minute)
-			}
-			require.Zero(t, c.missing("a"))
-			require.Empty(t, c.log.String())
+// Nodes get the option one at a time.
+func TestRollingAdoption(t *testing.T) {
+	withStore(t, abc, func(t *testing.T, c *storeCluster) {
+		dropOption := func(name string) {
+			c.kill(name)
+			h, err := httpquorum.NewHandler(name, c.nodes[name].disk, nil, httpquorum.WithSecret(secret))
+			require.NoError(t, err)
+			c.serving.Store(name, h)
+		}
+		for _, name := range abc {
+			dropOption(name)
+		}
+		for _, name := range abc {
+			c.start(name)
+			c.requireReadable()
+			synctest.Sleep(2 * time.Minute)
+		}
+		require.Zero(t, c.missing("a"))
+		require.Empty(t, c.log.String())
 
-			downgrade("b")
-			c.wipe("a")
-			c.start("a")
-			synctest.Sleep(11 * time.Second)
-			c.requireLogged("the refill is stuck", "lacks WithAntiEntropy, or runs an older release")
-			require.Equal(t, 200, c.rejects("a"))
-		})
-	}
+		dropOption("b")
+		c.wipe("a")
+		c.start("a")
+		synctest.Sleep(11 * time.Second)
+		c.requireLogged("the refill is stuck", "lacks WithAntiEntropy")
+		require.Equal(t, 200, c.rejects("a"))
+	})
 }
