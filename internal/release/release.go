@@ -3,7 +3,7 @@
 // might otherwise compile and misbehave.
 package release
 
-// UpgradeAllDistkitModulesTogether33 ends in the number that this release will have in .ci/releases, so
+// UpgradeAllDistkitModulesTogether34 ends in the number that this release will have in .ci/releases, so
 // it is renamed after each release. The compiler then reports the old name as undefined, which tells
 // users what to do.
-const UpgradeAllDistkitModulesTogether33 = true
+const UpgradeAllDistkitModulesTogether34 = true
