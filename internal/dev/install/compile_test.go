@@ -12,10 +12,10 @@ import (
 // functionBudgets is the maximum number of functions that Go may compile for each package in
 // testdata/build. Each store package creates four caches, and the program above it only imports it.
 var functionBudgets = map[string]int{
-	"memory/store": 2200,
-	"memory":       1900,
-	"redis/store":  6000, // a go-redis client alone needs more than 3,000
-	"redis":        2000,
+	"memory/store": 850,
+	"memory":       450,
+	"redis/store":  4800, // a go-redis client alone needs more than 3,000
+	"redis":        600,
 }
 
 // Compile time is roughly proportional to the number of functions. If generic code can reach a cache's

@@ -7,7 +7,7 @@ import (
 	"github.com/distkit/distkit/lru/internal/cache"
 )
 
-func (e *engine) Copy() *cache.BoxedCopy                   { return cache.CopyBoxed(&e.copier) }
+func (e *engine) Each(yield func(Key, Value) bool)         { cache.EachCopy(&e.copier, yield) }
 func (e *engine) WriteSnapshot(w io.Writer) (int64, error) { return e.copier.WriteTo(w) }
 
 func (e *engine) ReadSnapshot(r io.Reader, age time.Duration) (int64, error) {
