@@ -82,6 +82,11 @@ const (
 	probeInterval = 250 * time.Millisecond // minimum time between probes of the same owner
 )
 
+// probeCache is an interface so that the packages that import this one do not compile the cache again.
+type probeCache interface {
+	GetOrLoad(ctx context.Context, name string, probe func(context.Context, string) (bool, error)) (bool, error)
+}
+
 // newProbes returns a cache of each node's latest probe result. All forwarded writes share it, so
 // that a busy node is not flooded with probes.
 func newProbes() *lru.Concurrent[string, bool] {
