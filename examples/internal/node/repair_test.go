@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/internal/wire"
-	"github.com/distkit/distkit/internal/dev/testkit"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/ring"
 	"github.com/distkit/distkit/vclock"
@@ -65,7 +64,7 @@ func TestRepairWipedDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, client := startGroup(t, defaultSettings)
 		value := []byte(strings.Repeat("v", 2000))
-		for i := range testkit.Size(t, 200, 500) {
+		for i := range 500 { // with fewer keys, the sessions' fixed cost can exceed the bound on hashes
 			_, err := client.Put(t.Context(), fmt.Sprint("key", i), vclock.Clock{}, value)
 			require.NoError(t, err)
 		}
