@@ -73,7 +73,5 @@ func TestFullDisk(t *testing.T) {
 	for range 10 {
 		assert.NoError(t, put())
 	}
-	log, err := os.ReadFile(filepath.Join(d.dir, victim+".log"))
-	require.NoError(t, err)
-	assert.Contains(t, string(log), "accepts writes again")
+	assert.Contains(t, readLog(t, d.fleet, victim), "accepts writes again")
 }
