@@ -41,6 +41,7 @@ func unionOfBits(a, b []byte) []byte {
 type indexedStore interface {
 	httpquorum.Store
 	httpquorum.Index
+	Update(ctx context.Context, key string, f func(stored []byte) ([]byte, error)) ([]byte, error)
 }
 
 // A fleet is a set of machines and the network between them.
@@ -82,15 +83,25 @@ type process struct {
 	ctx         context.Context // done once the process is killed
 	kill        func()
 	live        *ring.Live
+	table       *gossip.Table
 	gossip      *httpgossip.Node
+	rows        *pageCache
+	store       indexedStore
 	handler     *httpquorum.Handler
 	client      *httpquorum.Client
 	coordinator *quorum.Coordinator
+	stopRepair  func() // cancels AntiEntropy, and waits for it to return
 }
 
 func (f *fleet) machine(name string) *machine {
 	m, _ := f.machines.Load(name)
 	return m.(*machine)
+}
+
+func (m *machine) durableRow(key string) []byte {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.durable[key]
 }
 
 // provision creates a machine with an empty disk, or replaces one.
@@ -104,37 +115,35 @@ func (f *fleet) start(name string) {
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	p := &process{machine: m, fleet: f, ctx: ctx, live: ring.NewLive(empty)}
-	network := &http.Client{Transport: p}
 
-	table, err := gossip.New(name)
+	p.table, err = gossip.New(name)
 	require.NoError(t, err)
-	p.gossip, err = httpgossip.New(table, "http://"+name+"/gossip", f.seeds, httpgossip.WithSecret(secret),
-		httpgossip.WithHTTPClient(network), httpgossip.WithStateFile(filepath.Join(m.dir, "gossip")), httpgossip.WithRing(p.live))
+	p.gossip, err = httpgossip.New(p.table, "http://"+name+"/gossip", f.seeds, httpgossip.WithSecret(secret),
+		httpgossip.WithHTTPClient(&http.Client{Transport: p}), httpgossip.WithStateFile(filepath.Join(m.dir, "gossip")), httpgossip.WithRing(p.live))
 	require.NoError(t, err)
-	require.NoError(t, table.Join(name, 1, ""))
+	require.NoError(t, p.table.Join(name, 1, ""))
 
 	m.mu.Lock()
-	cache := &pageCache{process: p, visible: maps.Clone(m.durable)}
+	p.rows = &pageCache{process: p, visible: maps.Clone(m.durable)}
 	m.mu.Unlock()
-	store := f.openStore(t, cache, p.live)
-	p.handler, err = httpquorum.NewHandler(name, store, nil, httpquorum.WithSecret(secret),
-		httpquorum.WithAntiEntropy(store, p.live, 3, filepath.Join(m.dir, "refilling")))
+	p.store = f.openStore(t, p.rows, p.live)
+	p.handler, err = httpquorum.NewHandler(name, p.store, nil, httpquorum.WithSecret(secret),
+		httpquorum.WithAntiEntropy(p.store, p.live, 3, filepath.Join(m.dir, "refilling")))
 	require.NoError(t, err)
-	p.client, err = httpquorum.NewClient(func(node string) string { return "http://" + node + "/replica" },
-		httpquorum.WithSecret(secret), httpquorum.WithHTTPClient(network))
-	require.NoError(t, err)
-	p.coordinator, err = quorum.New(3, 2, 2, quorum.WithHealth(table.Up))
+	p.client = p.newClient()
+	p.coordinator, err = quorum.New(3, 2, 2, quorum.WithHealth(p.table.Up))
 	require.NoError(t, err)
 
 	var running sync.WaitGroup
 	p.kill = func() {
 		m.process.Store(nil)
 		cancel()
+		p.stopRepair()
 		running.Wait()
 		f.tasks.Go(func() { assert.NoError(t, p.coordinator.Close(context.Background())) })
 	}
 	m.process.Store(p)
-	running.Go(func() { assert.NoError(t, httpquorum.AntiEntropy(ctx, p.client, p.handler, time.Minute)) })
+	p.startRepair()
 	running.Go(func() {
 		stopNode, err := p.gossip.Start(ctx)
 		defer stopNode()
@@ -143,6 +152,23 @@ func (f *fleet) start(name string) {
 		}
 		<-ctx.Done()
 	})
+}
+
+func (p *process) newClient() *httpquorum.Client {
+	client, err := httpquorum.NewClient(func(node string) string { return "http://" + node + "/replica" },
+		httpquorum.WithSecret(secret), httpquorum.WithHTTPClient(&http.Client{Transport: p}))
+	require.NoError(p.fleet.t, err)
+	return client
+}
+
+func (p *process) startRepair() {
+	ctx, cancel := context.WithCancel(p.ctx)
+	var running sync.WaitGroup
+	running.Go(func() { assert.NoError(p.fleet.t, httpquorum.AntiEntropy(ctx, p.client, p.handler, time.Minute)) })
+	p.stopRepair = func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 // RoundTrip delivers a request from p after a random delay. Across a partition, the request hangs.
@@ -203,7 +229,9 @@ func (c *pageCache) Scan(_ context.Context, f func(key string, value []byte)) er
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for key, value := range c.visible {
-		f(key, value)
+		if value != nil {
+			f(key, value)
+		}
 	}
 	return nil
 }
@@ -233,20 +261,33 @@ func openHandWritten(t *testing.T, rows *pageCache, _ *ring.Live) indexedStore {
 }
 
 func (s *handWritten) Put(ctx context.Context, key string, value []byte) error {
+	_, err := s.Update(ctx, key, func(stored []byte) ([]byte, error) { return unionOfBits(stored, value), nil })
+	return err
+}
+
+func (s *handWritten) Update(ctx context.Context, key string, f func([]byte) ([]byte, error)) ([]byte, error) {
 	s.writing <- struct{}{}
 	defer func() { <-s.writing }()
 	stored, _ := s.Get(ctx, key)
-	value = unionOfBits(stored, value)
+	value, err := f(stored)
+	if err != nil {
+		return nil, err
+	}
 	if err := s.Set(ctx, key, value); err != nil {
-		return err
+		return nil, err
 	}
 	s.index(key, value)
-	return nil
+	return value, nil
 }
 
 func (s *handWritten) index(key string, value []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if value == nil {
+		delete(s.keys, distkit.HashString(key))
+		s.tree.DeleteString(key)
+		return
+	}
 	s.keys[distkit.HashString(key)] = key
 	s.tree.PutString(key, value)
 }
