@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"runtime"
 	"sync"
@@ -124,6 +125,9 @@ func TestChangesInvalidateLoads(t *testing.T) {
 		"GetOrSet":   func(c *lru.Concurrent[string, int]) { c.GetOrSet("a", 1) },
 		"Delete":     func(c *lru.Concurrent[string, int]) { c.Delete("a") },
 		"Clear":      func(c *lru.Concurrent[string, int]) { c.Clear() },
+		"DeleteFunc": func(c *lru.Concurrent[string, int]) {
+			c.DeleteFunc(func(key string, _ int) bool { return key == "a" })
+		},
 		"Update": func(c *lru.Concurrent[string, int]) {
 			c.Update("a", func(int, bool) (int, lru.Action) { return 1, lru.Put })
 		},
@@ -162,6 +166,84 @@ func TestChangesInvalidateLoads(t *testing.T) {
 			})
 		})
 	}
+}
+
+// After a database write and DeleteFunc, no read may return the old value, in any shard.
+func TestDeleteFuncWithSlowLoads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := must(lru.NewConcurrent[string, int](1000, lru.WithShards(4)))
+		var row, invalidated, stale atomic.Int64
+		load := func(context.Context, string) (int, error) {
+			defer time.Sleep(2 * time.Second)
+			return int(row.Load()), nil
+		}
+		var readers sync.WaitGroup
+		for reader := range 20 {
+			readers.Go(func() {
+				time.Sleep(time.Duration(reader) * 700 * time.Millisecond)
+				for range 100 {
+					oldest := invalidated.Load()
+					if int64(must(c.GetOrLoad(t.Context(), fmt.Sprint(reader), load))) < oldest {
+						stale.Add(1)
+					}
+					time.Sleep(time.Second)
+				}
+			})
+		}
+		for range 10 {
+			time.Sleep(10 * time.Second)
+			version := row.Add(1)
+			c.DeleteFunc(func(string, int) bool { return true })
+			invalidated.Store(version)
+		}
+		readers.Wait()
+		assert.Zero(t, stale.Load(), "stale reads")
+		check(t, c)
+	})
+}
+
+// DeleteFunc discards loads, but must not make an Update of another key start over.
+func TestDeleteFuncDuringUpdate(t *testing.T) {
+	c := must(lru.NewConcurrent[string, int](100))
+	calls := 0
+	c.Update("a", func(int, bool) (int, lru.Action) {
+		if calls++; calls == 1 {
+			c.DeleteFunc(func(string, int) bool { return false })
+		}
+		return 1, lru.Put
+	})
+	assert.Equal(t, 1, calls)
+}
+
+// This is the sweep that DeleteFunc's comment recommends. It keeps loads, and entries that no longer match.
+func TestSweepWithUpdate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := must(lru.NewConcurrent[string, int](100))
+		c.Set("swept", -1)
+		c.Set("changed", -1)
+		h := newBlockingLoader()
+		loaded := goGetOrLoad(t.Context(), c, "loading", h.load)
+		synctest.Wait()
+
+		matches := func(value int) bool { return value < 0 }
+		for key, value := range c.All() {
+			if !matches(value) {
+				continue
+			}
+			if key == "changed" {
+				c.Set(key, 1)
+			}
+			c.Update(key, func(value int, ok bool) (int, lru.Action) {
+				if ok && matches(value) {
+					return value, lru.Remove
+				}
+				return value, lru.Keep
+			})
+		}
+		h.end <- returns(2, nil)
+		<-loaded
+		assert.Equal(t, map[string]int{"changed": 1, "loading": 2}, maps.Collect(c.All()))
+	})
 }
 
 func TestLoadUnaffectedByOtherKeys(t *testing.T) {
