@@ -1,6 +1,7 @@
 package hints_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -128,5 +129,53 @@ func TestInvalidEvictionOptions(t *testing.T) {
 	} {
 		_, err := hints.Open(t.TempDir(), opt)
 		require.EqualError(t, err, want)
+	}
+}
+
+// While an owner is down, each hint that expires must reach either WithExpired or WithDeadLetters.
+func TestExpiredHintsInReplays(t *testing.T) {
+	type embedsLog struct{ *hints.Log }
+	const stored = 120
+	for name, x := range map[string]struct {
+		wrap        func(*hints.Log) hints.Store
+		deadLetters bool
+	}{
+		"Log":          {wrap: func(l *hints.Log) hints.Store { return l }},
+		"embedded Log": {wrap: func(l *hints.Log) hints.Store { return embedsLog{l} }},
+		"dead letters": {wrap: func(l *hints.Log) hints.Store { return l }, deadLetters: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var l *hints.Log
+			lost, dead := 0, 0
+			l = open(t, t.TempDir(), hints.WithSync(-1), hints.WithExpired(func(owner string, n int) {
+				require.Equal(t, "a", owner)
+				require.Positive(t, n)
+				lost += n
+				require.EqualValues(t, lost, l.Stats().Expired, "the Log must be unlocked, with the hints deleted")
+			}))
+			var opts []hints.ReplayOption
+			if x.deadLetters {
+				opts = append(opts, hints.WithDeadLetters(1, func(hints.Hint, error) error {
+					dead++
+					return nil
+				}))
+			}
+			down := func(context.Context, hints.Hint) error { return errors.New("connection refused") }
+
+			for minute := range 5*60 + 1 {
+				now := noon.Add(time.Duration(minute) * time.Minute)
+				if minute < stored {
+					require.NoError(t, l.PutAt(now, hints.Hint{Owner: "a", Key: "k", Value: []byte("v")}))
+				}
+				_ = hints.ReplayAt(t.Context(), now, x.wrap(l), "a", down, opts...)
+			}
+			require.Zero(t, l.Stats().Hints)
+			if x.deadLetters {
+				require.Equal(t, stored, dead)
+				require.Zero(t, lost)
+			} else {
+				require.Equal(t, stored, lost)
+			}
+		})
 	}
 }

@@ -45,6 +45,8 @@ func TestLoggedExpiry(t *testing.T) {
 		"full Memory":         {hints.NewMemory(20_000), evict, want},
 		"full Log":            {open(t, t.TempDir(), limit), evict, want},
 		"dead-letter handler": {hints.NewMemory(20_000), replay(hints.WithDeadLetters(1, func(hints.Hint, error) error { return nil })), ""},
+		"replay with handler": {open(t, t.TempDir(), hints.WithExpired(func(string, int) {})), replay(), ""},
+		"wrapped Store":       {struct{ hints.Store }{open(t, t.TempDir(), hints.WithExpired(func(string, int) {}))}, replay(), want},
 		"eviction handler":    {open(t, t.TempDir(), limit, hints.WithExpired(func(string, int) {})), evict, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
