@@ -184,7 +184,7 @@ func (s *story) put(c testkit.Case) string {
 			}
 			return s.store(t, key, value)
 		},
-		Done: func(r quorum.Receipt) { end = r },
+		Done: func(r quorum.Receipt, _ error) { end = r },
 	})
 	require.NoError(s.t, q.Close(s.t.Context()))
 	return s.formatResult(err) + s.formatNodes("on", end.Acked, end.Hinted)

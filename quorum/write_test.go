@@ -3,11 +3,13 @@ package quorum_test
 import (
 	"context"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/distkit/distkit/quorum"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -125,7 +127,7 @@ func TestWriteOutlivesCallerDeadline(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		require.False(t, asError(t, err).Indeterminate(), "a write that was never sent is not indeterminate")
 		require.Len(t, s.called, before)
-		require.Len(t, s.done, 1)
+		require.Len(t, s.done, 2)
 		closeAndCheck(t, c)
 	})
 }
@@ -141,5 +143,96 @@ func TestReceiptOwnsFailures(t *testing.T) {
 		clear(receipt.Failed)
 		closeAndCheck(t, c)
 		require.Equal(t, []quorum.NodeError{{"a", quorum.ErrDown}}, s.done[0].Failed)
+	})
+}
+
+// Done runs once per Write with Write's error, whether or not anything was sent.
+func TestDoneOnEveryPath(t *testing.T) {
+	type input struct {
+		ctx   context.Context
+		c     *quorum.Coordinator
+		prefs []string
+		op    quorum.WriteOp
+	}
+	for name, x := range map[string]struct {
+		prepare func(t *testing.T, s *cluster, in *input)
+		wantErr string
+		calls   int
+	}{
+		"success": {func(*testing.T, *cluster, *input) {}, "", 3},
+		"failed replicas": {func(_ *testing.T, s *cluster, _ *input) {
+			s.fault["a"], s.fault["b"] = errBoom, errBoom
+		}, "boom", 3},
+		"deadline while in flight": {func(t *testing.T, s *cluster, in *input) {
+			s.delay["b"] = time.Second
+			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+			t.Cleanup(cancel)
+			in.ctx = ctx
+		}, "deadline exceeded", 3},
+		"canceled beforehand": {func(t *testing.T, _ *cluster, in *input) {
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel()
+			in.ctx = ctx
+		}, "canceled", 0},
+		"owners down": {func(t *testing.T, s *cluster, in *input) {
+			in.c = newCoordinator(t, 3, 2, 2, quorum.WithHealth(s.down("a", "b")))
+		}, "down", 0},
+		"closed": {func(t *testing.T, _ *cluster, in *input) {
+			require.NoError(t, in.c.Close(t.Context()))
+		}, "closed", 0},
+		"too few nodes": {func(_ *testing.T, _ *cluster, in *input) { in.prefs = abc[:1] }, "quorum:", 0},
+		"nil Call":      {func(_ *testing.T, _ *cluster, in *input) { in.op.Call = nil }, "must not be nil", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newCluster()
+				s.delay["c"] = time.Second
+				in := input{t.Context(), newCoordinator(t, 3, 2, 2), abc, s.writeOp()}
+				x.prepare(t, s, &in)
+				done := make(chan error, 2)
+				in.op.Done = func(r quorum.Receipt, err error) {
+					assert.Empty(t, r.Pending)
+					done <- err
+				}
+				_, err := quorum.Write(in.ctx, in.c, in.prefs, in.op)
+				if x.wantErr == "" {
+					require.NoError(t, err)
+				} else {
+					require.ErrorContains(t, err, x.wantErr)
+				}
+				require.NoError(t, in.c.Close(t.Context()))
+				require.Len(t, s.called, x.calls)
+				require.Len(t, done, 1)
+				require.Equal(t, err, <-done)
+			})
+		})
+	}
+}
+
+// A server that caps its writes in flight must get back the slots of clients that have hung up. A reused write
+// must not pass on an earlier write's error.
+func TestDoneReleasesSlot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCoordinator(t, 3, 2, 2)
+		hungUp, cancel := context.WithCancel(t.Context())
+		cancel()
+		var inFlight, failed atomic.Int64
+		for i := range 300 {
+			ctx := []context.Context{t.Context(), hungUp, t.Context()}[i%3]
+			reply := []error{nil, nil, errBoom}[i%3]
+			inFlight.Add(1)
+			_, _ = quorum.Write(ctx, c, abc, quorum.WriteOp{
+				Call: func(context.Context, quorum.Target) error { return reply },
+				Done: func(_ quorum.Receipt, err error) {
+					inFlight.Add(-1)
+					if err != nil {
+						failed.Add(1)
+					}
+				},
+			})
+		}
+		closeAndCheck(t, c)
+		require.Zero(t, inFlight.Load())
+		require.EqualValues(t, 200, failed.Load())
 	})
 }
