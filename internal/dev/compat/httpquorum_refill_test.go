@@ -87,7 +87,7 @@ func serveSources() error {
 	return err
 }
 
-// postStatuses is a transport that records the statuses of POST requests, except for those that a release may not know.
+// postStatuses is a transport that records the statuses of POST requests.
 type postStatuses struct {
 	mu   sync.Mutex
 	seen map[int]bool
@@ -95,7 +95,7 @@ type postStatuses struct {
 
 func (p *postStatuses) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := http.DefaultTransport.RoundTrip(r)
-	if err == nil && r.Method == http.MethodPost && r.URL.Query().Get("key") != "ring" {
+	if err == nil && r.Method == http.MethodPost {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.seen[resp.StatusCode] = true

@@ -27,6 +27,8 @@ func parts() map[string]func() error {
 		"httpquorum-coordinator":       runCoordinator,
 		"httpquorum-sources":           serveSources,
 		"httpquorum-refill":            runRefill,
+		"httpquorum-repairing":         serveRepairing,
+		"httpquorum-await":             runAwait,
 	}
 	for name, run := range map[string]func() error{"gossip-first": runInitiator, "gossip-second": runResponder} {
 		all[name] = run

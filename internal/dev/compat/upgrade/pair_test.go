@@ -146,6 +146,22 @@ func TestHTTPQuorumRefill(t *testing.T) {
 	}
 }
 
+// AwaitRepair must understand the other version's replies.
+func TestHTTPQuorumAwait(t *testing.T) {
+	p, roles := buildCompat(t), [2]string{"httpquorum-await", "httpquorum-repairing"}
+	pairs := p.pairs()
+	if !slices.Contains(parts(t, p.old), roles[0]) { // TestAwaitRepairDuringUpgrade covers such a release
+		pairs = map[string][2]string{"new to new": {p.new, p.new}}
+	}
+	for direction, pair := range pairs {
+		t.Run(direction, func(t *testing.T) {
+			t.Parallel() // the call takes 30 seconds
+			const want = "too few to retire one: true\na has \"value\"\nb has \"value\"\ngröße has \"value\"\n"
+			assert.Equal(t, want, connect(t, pair, roles)[0])
+		})
+	}
+}
+
 // A node must discover a seed running the other version, exchange addresses and metadata with it,
 // and notify it when leaving.
 func TestHTTPGossip(t *testing.T) {

@@ -29,8 +29,9 @@ type store interface {
 func main() {
 	name, marker := flag.String("name", "", "the node's name"), flag.String("marker", "", "the marker's path")
 	empty := flag.Bool("empty", false, "start with no rows")
+	address := flag.String("listen", "127.0.0.1:0", "the node's address")
 	flag.Parse()
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	listener := must(net.Listen("tcp", *address))
 	fmt.Printf("http://%s\n", listener.Addr())
 	var urls map[string]string
 	check(json.NewDecoder(os.Stdin).Decode(&urls))
