@@ -61,18 +61,31 @@ func TestPruneRetiredActors(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.ErrorContains(t, write(0, running[0], "from 0"), "clock has")
+	retired = append(retired, running[1].String()) // it exits, although it still has a value
 
 	var merged cart
-	for _, owner := range owners {
+	var earlierRead vclock.Clock
+	for i, owner := range owners {
 		row, err := decodeCart([]byte(rowOf(t, owner, "cart")))
 		require.NoError(t, err)
 		merged = merged.Merge(row)
+		if i == 1 {
+			earlierRead = row.Context()
+		}
 	}
+	result := merged.Without(retired...)
 	for owner := range owners {
-		_, err := edit(owner, func(cart) cart { return merged.Without(retired...) })
+		_, err := edit(owner, func(cart) cart { return result })
 		require.NoError(t, err)
 		require.ElementsMatch(t, []string{"from 0", "from 1"}, values(owner))
 	}
+
+	// A client that read before the pause must replace the value that it saw, and restore no ID.
+	removed := slices.DeleteFunc(retired, func(id string) bool { return result.Context().Get(id) > 0 })
+	late, _ := result.Put(earlierRead.Without(removed...), running[0], "late")
+	require.ElementsMatch(t, []string{"from 0", "late"}, slices.Collect(late.Values()))
+	require.Equal(t, 2, late.Context().Len())
+
 	require.NoError(t, write(0, running[0], "pruned"))
 	for owner := range owners {
 		require.Equal(t, []string{"pruned"}, values(owner))
