@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/bench/bar"
-	"github.com/distkit/distkit/bench/redisserver"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 )
 
 // Every limiter in the comparison must allow a key's first event and reject its second.
 func TestLimitersEnforceLimit(t *testing.T) {
-	if redisserver.Installed() == "" {
+	if !exectest.HasRedis(t) {
 		t.Skip("redis-server is not installed")
 	}
 	defer bar.CleanUp()
@@ -33,7 +33,7 @@ func TestLimitersEnforceLimit(t *testing.T) {
 // A Redis key must not expire before its debt is repaid, that is, before its bucket is full again.
 // The rates are chosen so that this rarely falls on a whole millisecond.
 func TestKeyTTLCoversDebt(t *testing.T) {
-	if redisserver.Installed() == "" {
+	if !exectest.HasRedis(t) {
 		t.Skip("redis-server is not installed")
 	}
 	for i := range 1000 {

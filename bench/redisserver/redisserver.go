@@ -2,47 +2,25 @@
 package redisserver
 
 import (
-	"fmt"
-	"io"
-	"net"
-	"os/exec"
+	"os"
 	"sync"
-	"time"
 
 	"github.com/distkit/distkit/bench/bar"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 )
 
-// Installed returns the path of redis-server, or "" if it is not installed.
-var Installed = sync.OnceValue(func() string {
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		return ""
-	}
-	return path
-})
+// Installed reports whether redis-server is installed.
+func Installed() bool {
+	_, err := exectest.RedisPath()
+	return err == nil
+}
 
-// Address starts a redis-server for this process and returns its address. The server runs
-// under a shell that reads from a pipe. When this process exits, the pipe closes and the
-// shell stops the server.
-var Address = sync.OnceValue(func() string {
-	l := bar.Must(net.Listen("tcp", "127.0.0.1:0"))
-	port := l.Addr().(*net.TCPAddr).Port
-	bar.Check(l.Close())
-	script := fmt.Sprintf(`%q --bind 127.0.0.1 --port %d --save "" --appendonly no > /dev/null & read x; kill $!`, Installed(), port)
-	cmd := exec.Command("sh", "-c", script)
-	shellStdin = bar.Must(cmd.StdinPipe())
-	bar.Check(cmd.Start())
-	address := fmt.Sprintf("127.0.0.1:%d", port)
-	for range 200 {
-		if c, err := net.Dial("tcp", address); err == nil {
-			bar.Check(c.Close())
-			return address
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	panic("redis-server is not responding")
-})
-
-// shellStdin is the write end of the shell's pipe. The global reference keeps it open until this
+// Address returns the server's address. The first call starts the server, which runs until this
 // process exits.
-var shellStdin io.WriteCloser
+func Address() string { return server().Addr }
+
+var server = sync.OnceValue(func() *exectest.Redis {
+	dir := bar.Must(os.MkdirTemp("", "redis"))
+	defer os.Remove(dir) // the server writes no files
+	return bar.Must(exectest.NewRedis(dir))
+})

@@ -17,7 +17,7 @@ import (
 	"github.com/distkit/distkit/examples/internal/node"
 	"github.com/distkit/distkit/examples/internal/storage"
 	"github.com/distkit/distkit/examples/internal/wire"
-	"github.com/distkit/distkit/internal/dev/testkit/repo"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/ring"
 	"github.com/distkit/distkit/vclock"
 	"github.com/stretchr/testify/assert"
@@ -27,7 +27,7 @@ import (
 // Interrupt the addition of node-6 after it has fetched its replicas. Regardless of how the change
 // ends, keys deleted afterward must eventually be purged from every disk.
 func TestPurgeAfterInterruptedChange(t *testing.T) {
-	repo.Require(t, "CLUSTER_LEASES", "it waits for one-minute leases to expire")
+	exectest.SkipSlow(t, "it waits for one-minute leases to expire")
 	for _, end := range []string{"canceled", "abandoned", "a node misses the last step"} {
 		t.Run(end, func(t *testing.T) {
 			d := startFleet(t, 1, "-grace", "10s")

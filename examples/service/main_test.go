@@ -22,7 +22,7 @@ func TestDemo(t *testing.T) {
 
 	for name, program := range map[string]string{"embedded": "", "real": "redis-server"} {
 		t.Run(name, func(t *testing.T) {
-			if _, err := exec.LookPath(program); program != "" && err != nil && os.Getenv("REDISLIMIT_REDIS") != "required" {
+			if _, err := exec.LookPath(program); program != "" && err != nil && os.Getenv("DISTKIT_REQUIRE_PROGRAMS") != "1" {
 				t.Skip("redis-server is not installed")
 			}
 			// Do not run the subtests in parallel. Between fork and exec, the redis-server child

@@ -45,8 +45,8 @@ func TestCloseWithHungStreamRead(t *testing.T) {
 	defer client.Close()
 	caches := openMany(t, 3, client, newTable())
 	eventually(t, "a read blocks", func() bool { return server.blocked() == 1 })
-	signal(t, server.pid, "STOP")
-	defer signal(t, server.pid, "CONT")
+	signal(t, server.PID, "STOP")
+	defer signal(t, server.PID, "CONT")
 
 	ctx, cancel := context.WithTimeout(t.Context(), longTimeout/2)
 	defer cancel()

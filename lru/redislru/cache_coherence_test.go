@@ -219,8 +219,8 @@ func TestCoherenceWithOneServer(t *testing.T) {
 			server.do("SAVE")
 			s.injectFault("connections are cut", 3, func() { proxies[0].set(cutting) }, func() { proxies[0].set(forwarding) })
 			s.injectFault("connections are dropped silently", 3, func() { proxies[1].set(dropping) }, func() { proxies[1].set(forwarding) })
-			s.injectFault("Redis is killed, and starts with old data", 3, server.kill, server.start)
-			s.injectFault("Redis is paused", 3, func() { signal(t, server.pid, "STOP") }, func() { signal(t, server.pid, "CONT") })
+			s.injectFault("Redis is killed, and starts with old data", 3, server.Kill, server.restart)
+			s.injectFault("Redis is paused", 3, func() { signal(t, server.PID, "STOP") }, func() { signal(t, server.PID, "CONT") })
 			pid := s.running[2].Process.Pid
 			s.injectFault("a process is paused, and Redis is flushed", 2, func() { signal(t, pid, "STOP") }, func() {
 				server.do("FLUSHALL")
@@ -240,7 +240,7 @@ func (s *service) failOver(master, replica *redisServer) {
 		replica.do("CONFIG", "SET", "masterauth", "wrong")
 		master.do("CLIENT", "KILL", "TYPE", "replica")
 		s.await(eventSent, 3)
-		master.kill()
+		master.Kill()
 	}, func() {
 		eventually(s.t, "the replica is the master", func() bool { return replica.infoContains("replication", "role:master") })
 	})

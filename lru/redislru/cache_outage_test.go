@@ -22,7 +22,7 @@ func TestRedisHangs(t *testing.T) {
 	get(t, reader, "k")
 	waitForL2(t, client, "k")
 
-	signal(t, server.pid, "STOP")
+	signal(t, server.PID, "STOP")
 	assert.Equal(t, "old", get(t, writer, "other"))
 	require.NoError(t, writer.Set(t.Context(), "k", "new"))
 	assert.Equal(t, "new", get(t, writer, "k"))
@@ -36,7 +36,7 @@ func TestRedisHangs(t *testing.T) {
 	assert.ErrorContains(t, err, "unsent invalidations: 2")
 	assert.Equal(t, []uint64{0, 2, 2}, []uint64{writer.Stats().Sent, writer.Stats().Failed, writer.Stats().Unsent})
 
-	signal(t, server.pid, "CONT")
+	signal(t, server.PID, "CONT")
 	require.NoError(t, writer.Flush(t.Context()))
 	waitForValue(t, reader, "k", "new")
 	assert.Equal(t, []uint64{2, 2, 0}, []uint64{writer.Stats().Sent, writer.Stats().Failed, writer.Stats().Unsent})
@@ -54,8 +54,8 @@ func TestNestedWriteWhileRedisHangs(t *testing.T) {
 		write = func(ctx context.Context) error { return c.UpdateStore(ctx, "k", inner) }
 	}
 
-	signal(t, server.pid, "STOP")
-	defer signal(t, server.pid, "CONT")
+	signal(t, server.PID, "STOP")
+	defer signal(t, server.PID, "CONT")
 	begun := time.Now()
 	require.NoError(t, write(t.Context()))
 	assert.GreaterOrEqual(t, time.Since(begun), 3*timeout)
@@ -64,7 +64,7 @@ func TestNestedWriteWhileRedisHangs(t *testing.T) {
 func TestRedisDown(t *testing.T) {
 	t.Parallel()
 	server, db := startRedis(t), newTable("k")
-	server.kill()
+	server.Kill()
 	c := open(t, server.client(), db, withL2, WithTimeout(50*time.Millisecond), WithMaxStaleness(stalenessBound))
 	assert.Equal(t, "old", get(t, c, "k"))
 	db.rows.Store("k", "changed by another process")
@@ -107,7 +107,7 @@ func TestStaleIfError(t *testing.T) {
 	strict, lenient := open(t, server.client(), db, opts...), open(t, server.client(), db, append(opts, WithStaleIfError(time.Hour), errs.option())...)
 	get(t, strict, "k")
 	get(t, lenient, "k")
-	server.kill()
+	server.Kill()
 	db.afterLoad(func() error { return failure })
 	time.Sleep(stalenessBound)
 	_, err := strict.Get(t.Context(), "k")
@@ -126,8 +126,8 @@ func TestRedisRestartsFromOldSnapshot(t *testing.T) {
 	waitForL2(t, server.admin, "k")
 	server.do("SAVE")
 	require.NoError(t, c.Set(t.Context(), "k", "new"))
-	server.kill()
-	server.start()
+	server.Kill()
+	server.restart()
 	waitForL2(t, server.admin, "k")
 	assert.Equal(t, "new", get(t, c, "k"), "the restored value must be ignored even before a check detects the restart")
 	assert.Equal(t, "new", get(t, open(t, server.client(), db, withL2), "k"))

@@ -1,20 +1,17 @@
 package redislru
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 )
@@ -49,81 +46,23 @@ func wrap(client redis.UniversalClient) redis.UniversalClient {
 
 // redisServer is a real Redis server that a test runs on the loopback interface.
 type redisServer struct {
-	t          testing.TB
-	addr, dir  string
-	args       []string
-	admin      *redis.Client
-	shell      *exec.Cmd
-	shellStdin io.Closer
-	pid        int
+	*exectest.Redis
+	t     testing.TB
+	addr  string
+	admin *redis.Client
 }
 
-var ports atomic.Int32
-
-// freePort returns a port that no other test uses. Both the port and its cluster bus port, which is
-// 10,000 higher, are below the ephemeral range.
-//
-// Another test process could pick the port before the server binds it, and the tests would then share a
-// server. The UDP port with the same number serves as a lock until the test ends.
-func freePort(t testing.TB) int {
-	for {
-		port := 11_000 + (os.Getpid()*100+int(ports.Add(1)))%10_000
-		addr := fmt.Sprint("127.0.0.1:", port)
-		lock, err := net.ListenPacket("udp", addr)
-		if err != nil {
-			continue
-		}
-		if l, err := net.Listen("tcp", addr); err == nil {
-			l.Close()
-			t.Cleanup(func() { lock.Close() })
-			return port
-		}
-		lock.Close()
-	}
-}
-
-// startRedis starts the program named by REDISLRU_SERVER, such as valkey-server. If the variable is
-// unset, it starts redis-server, or skips the test if that is not installed.
 func startRedis(t testing.TB, args ...string) *redisServer {
 	t.Helper()
-	program, err := exec.LookPath(cmp.Or(os.Getenv("REDISLRU_SERVER"), "redis-server"))
-	if err != nil && os.Getenv("REDISLRU_SERVER") == "" {
-		t.Skip("requires a Redis server: ", err)
-	}
-	require.NoError(t, err)
-	port := strconv.Itoa(freePort(t))
-	s := &redisServer{t: t, addr: "127.0.0.1:" + port, dir: t.TempDir()}
-	s.args = append(append([]string{program}, args...), "--bind", "127.0.0.1", "--port", port, "--dir", s.dir, "--logfile", "log")
-	s.admin = s.client()
-	t.Cleanup(s.kill)
-	s.start()
-	return s
+	r := exectest.StartRedis(t, args...)
+	return &redisServer{Redis: r, t: t, addr: r.Addr, admin: newClient(t, r.Addr)}
 }
 
-// start runs the server, and waits until it has loaded its data.
-func (s *redisServer) start() {
+// restart runs a killed server again, and waits until it has loaded its data.
+func (s *redisServer) restart() {
 	s.t.Helper()
-	s.launch()
+	require.NoError(s.t, s.Start())
 	eventually(s.t, "the server responds", func() bool { return s.admin.Ping(s.t.Context()).Err() == nil })
-}
-
-// launch runs the server under a shell that kills it when this process exits, even after a crash.
-func (s *redisServer) launch() {
-	s.t.Helper()
-	s.shell = exec.Command("sh", append([]string{"-c", `"$0" "$@" & echo $!; read x; kill -9 $!; wait`}, s.args...)...)
-	out := must(s.shell.StdoutPipe())
-	s.shellStdin = must(s.shell.StdinPipe())
-	require.NoError(s.t, s.shell.Start())
-	must(fmt.Fscan(out, &s.pid))
-	eventually(s.t, "the server listens", func() bool {
-		conn, err := net.Dial("tcp", s.addr)
-		return err == nil && conn.Close() == nil
-	})
-}
-
-func (s *redisServer) kill() {
-	s.shellStdin.Close()
-	_ = s.shell.Wait() // fails if the server was already killed
 }
 
 // signal sends STOP or CONT to a process.
@@ -148,8 +87,6 @@ func newClient(t testing.TB, addr string) *redis.Client {
 	return c
 }
 
-func (s *redisServer) port() string { return s.addr[strings.LastIndex(s.addr, ":")+1:] }
-
 func (s *redisServer) infoContains(section, text string) bool {
 	return strings.Contains(s.admin.Info(s.t.Context(), section).Val(), text)
 }
@@ -161,11 +98,11 @@ var quickSync = []string{"--repl-diskless-sync-delay", "0"}
 // "main".
 func startSentinel(t *testing.T) (master, replica, sentinel *redisServer) {
 	master = startRedis(t, quickSync...)
-	replica = startRedis(t, "--replicaof", "127.0.0.1", master.port())
+	replica = startRedis(t, "--replicaof", "127.0.0.1", master.Port)
 	eventually(t, "the replica is in sync", func() bool { return replica.infoContains("replication", "master_link_status:up") })
 	config := t.TempDir() + "/sentinel.conf"
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil,
-		"sentinel monitor main 127.0.0.1 %s 1\nsentinel down-after-milliseconds main 1500\nsentinel failover-timeout main 3000\n", master.port()), 0o600))
+		"sentinel monitor main 127.0.0.1 %s 1\nsentinel down-after-milliseconds main 1500\nsentinel failover-timeout main 3000\n", master.Port), 0o600))
 	sentinel = startRedis(t, config, "--sentinel")
 	// A pause of two seconds would put the sentinel in TILT mode for 30, after which it considers a
 	// disconnected replica too stale to promote. Redis 6 lacks this command, so ignore any error.
@@ -195,7 +132,7 @@ func startCluster(t *testing.T, nodes int, key string) []*redisServer {
 			s.do(add...)
 		}
 		for _, other := range all[:i] {
-			s.do("CLUSTER", "MEET", "127.0.0.1", other.port())
+			s.do("CLUSTER", "MEET", "127.0.0.1", other.Port)
 		}
 	}
 	for _, s := range all {

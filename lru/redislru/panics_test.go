@@ -32,7 +32,7 @@ func TestErrorHandlerPanic(t *testing.T) {
 		calls.Add(1)
 		panic("bug")
 	}))
-	server.kill()
+	server.Kill()
 	eventually(t, "the handler is called again", func() bool { return calls.Load() > 1 })
 }
 

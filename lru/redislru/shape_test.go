@@ -270,13 +270,13 @@ func TestKeyChangesThroughFailover(t *testing.T) {
 		p.verify("at first")
 	}
 	master.do("WAIT", 1, longTimeout.Milliseconds())
-	signal(t, replica.pid, "STOP")
+	signal(t, replica.PID, "STOP")
 	master.do("CLIENT", "KILL", "TYPE", "replica")
 	for page, p := range processes {
 		p.write(int32(page))
 	}
-	master.kill()
-	signal(t, replica.pid, "CONT")
+	master.Kill()
+	signal(t, replica.PID, "CONT")
 	eventually(t, "the replica is promoted", func() bool { return replica.infoContains("replication", "role:master") })
 
 	for _, p := range processes {

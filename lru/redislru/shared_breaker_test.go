@@ -161,7 +161,7 @@ func TestSharedStopsWaitingDuringOutage(t *testing.T) {
 			sessions := openStrings(t, server.client(), WithTimeout(200*time.Millisecond))
 			waitUntilCopied(t, flags, "k")
 
-			signal(t, server.pid, "STOP")
+			signal(t, server.PID, "STOP")
 			require.ErrorIs(t, getError(t, sessions, "missing"), ErrUnavailable)
 			eventually(t, "the breaker is open", func() bool {
 				require.False(t, isRejected(t, sessions, "missing"), "a Shared without WithStaleIfError must always try")
@@ -171,7 +171,7 @@ func TestSharedStopsWaitingDuringOutage(t *testing.T) {
 			assert.False(t, isRejected(t, sessions, "missing"))
 			waitForStaleCopy(t, flags, "k", "old")
 
-			signal(t, server.pid, "CONT")
+			signal(t, server.PID, "CONT")
 			eventually(t, "reads resume", func() bool { return errors.Is(getError(t, flags, "missing"), lru.ErrNotFound) })
 		})
 	}
@@ -196,7 +196,7 @@ func TestSharedOutageOfOneMaster(t *testing.T) {
 	waitUntilCopied(t, c, flag)
 
 	hung.do("SET", sharedPrefix+flag, `1 "new"`, "EX", 3600)
-	signal(t, hung.pid, "STOP")
+	signal(t, hung.PID, "STOP")
 	c.local.Expire(flag)
 	eventually(t, "the breaker is open", func() bool {
 		require.Equal(t, "old", get(t, c, flag))
@@ -208,7 +208,7 @@ func TestSharedOutageOfOneMaster(t *testing.T) {
 		return errors.Is(getError(t, c, healthyKey), lru.ErrNotFound)
 	})
 
-	signal(t, hung.pid, "CONT")
+	signal(t, hung.PID, "CONT")
 	waitForValue(t, c, flag, "new")
 }
 
@@ -333,8 +333,8 @@ func TestPingTriesHiddenMasters(t *testing.T) {
 	c := openFlags(t, wrap(client))
 	eventually(t, "reads work", func() bool { return errors.Is(getError(t, c, "{tenant}"), lru.ErrNotFound) })
 
-	signal(t, nodes[0].pid, "STOP")
-	defer signal(t, nodes[0].pid, "CONT")
+	signal(t, nodes[0].PID, "STOP")
+	defer signal(t, nodes[0].PID, "CONT")
 	server := c.store.(*sharedStore).link.server
 	eventually(t, "a ping succeeds", func() bool { return server.ping(sharedPrefix+"{tenant}") == nil })
 }

@@ -382,8 +382,8 @@ func TestSharedGetManyWithHungMaster(t *testing.T) {
 	assert.LessOrEqual(t, len(tr.take(isOperation)), 3, "a small call takes one round trip per master")
 
 	c.local.ExpireAll()
-	signal(t, hung.pid, "STOP")
-	defer signal(t, hung.pid, "CONT")
+	signal(t, hung.PID, "STOP")
+	defer signal(t, hung.PID, "CONT")
 	ctx, cancel := context.WithCancel(t.Context())
 	var many sync.WaitGroup
 	defer many.Wait()

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
 	"strconv"
 	"testing"
 
 	"github.com/distkit/distkit/internal/dev/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/distkit/distkit/merkle"
 	"github.com/distkit/distkit/merkle/tlog"
@@ -17,11 +17,8 @@ import (
 )
 
 // verify.mjs must accept every inclusion proof as encoding/json writes it, and reject altered ones.
-// Without Node, the test is skipped, or fails if TLOG_NODE is set to "required".
 func TestJavaScriptVerifier(t *testing.T) {
-	if _, err := exec.LookPath("node"); err != nil && os.Getenv("TLOG_NODE") != "required" {
-		t.Skip("the verifier needs node: ", err)
-	}
+	node := exectest.LookPath(t, "node")
 	// The test cache tracks only the files that this process accesses.
 	const script = "testdata/verify_test.mjs"
 	require.FileExists(t, script)
@@ -53,7 +50,7 @@ func TestJavaScriptVerifier(t *testing.T) {
 
 	input, err := json.Marshal(cases)
 	require.NoError(t, err)
-	cmd := exec.Command("node", script)
+	cmd := exec.Command(node, script)
 	cmd.Stdin = bytes.NewReader(input)
 	require.Equal(t, strconv.Itoa(len(cases)), repo.Output(t, cmd), "number of proofs checked")
 }

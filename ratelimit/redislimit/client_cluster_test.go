@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/distkit/distkit/ratelimit/redislimit/internal/pipeline"
@@ -25,10 +26,7 @@ import (
 // client for it.
 func startCluster(t *testing.T, config ...string) (*redis.ClusterClient, []*server) {
 	t.Helper()
-	cli, err := exec.LookPath("redis-cli")
-	if redisServerPath == "" || err != nil {
-		t.Skip("a cluster needs redis-server and redis-cli")
-	}
+	cli := exectest.LookPath(t, "redis-cli")
 	var nodes []*server
 	args := []string{"--cluster", "create"}
 	for range 3 {
@@ -400,12 +398,8 @@ func TestClusterHostnameMoves(t *testing.T) {
 // pause suspends the server's process until the test ends.
 func (s *server) pause(t *testing.T) {
 	t.Helper()
-	info := must[string](t)(s.client.Info(ctx, "server").Result())
-	_, id, found := strings.Cut(info, "process_id:")
-	require.True(t, found, info)
-	id, _, _ = strings.Cut(id, "\r")
-	require.NoError(t, exec.Command("kill", "-STOP", id).Run())
-	t.Cleanup(func() { _ = exec.Command("kill", "-CONT", id).Run() })
+	require.NoError(t, exec.Command("sh", "-c", fmt.Sprint("kill -STOP ", s.PID)).Run())
+	t.Cleanup(func() { _ = exec.Command("sh", "-c", fmt.Sprint("kill -CONT ", s.PID)).Run() })
 }
 
 // hungReadTimeout is the ReadTimeout for a client whose cluster has a hung node. go-redis merges

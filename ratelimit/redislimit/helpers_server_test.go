@@ -4,18 +4,16 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/distkit/distkit/internal/dev/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/redis/go-redis/v9"
@@ -23,15 +21,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The tests start redis-server on a free local port. If it is not installed, they use miniredis, an
-// in-process substitute, or fail if REDISLIMIT_REDIS=required is set.
+// sharedAddr is the address of the server that most tests share. If redis-server is not installed, that
+// is miniredis, an in-process substitute.
 //
 // The shared miniredis reports the real time to scripts, but its TTLs never count down, so a test
 // must not wait for a key to expire there. Use startMini and FastForward instead.
-var (
-	redisServerPath string // empty if redis-server is not installed
-	sharedAddr      string // address of the server that most tests share
-)
+var sharedAddr string
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
@@ -50,13 +45,8 @@ func run(m *testing.M) int {
 		return 0
 	}
 	_ = flag.Set("test.parallel", "32") // the parallel tests mostly wait; the command line overrides this
-	var err error
-	redisServerPath, err = exec.LookPath("redis-server")
-	if err != nil && os.Getenv("REDISLIMIT_REDIS") == "required" {
-		fmt.Println("REDISLIMIT_REDIS=required, but", err)
-		return 1
-	}
-	if redisServerPath == "" {
+	program, err := exectest.RedisPath()
+	if err != nil {
 		mini, err := miniredis.Run()
 		if err != nil {
 			fmt.Println(err)
@@ -73,85 +63,37 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(dir)
-	server, err := startRedis(dir)
+	server, err := exectest.NewRedis(dir)
 	if err != nil {
 		fmt.Println(err)
 		return 1
 	}
-	defer server.stop()
-	sharedAddr = server.addr
-	version, _ := exec.Command(redisServerPath, "--version").Output()
-	fmt.Printf("store: %s, %s", redisServerPath, version)
+	defer server.Close()
+	sharedAddr = server.Addr
+	version, _ := exec.Command(program, "--version").Output()
+	fmt.Printf("store: %s, %s", program, version)
 	return m.Run()
 }
 
-// server is a redis-server started by the tests. It runs under a shell that kills it when stdin
-// closes, so it never outlives the test process.
+// server is a redis-server that a test has to itself.
 type server struct {
+	*exectest.Redis
 	addr   string
 	client *redis.Client
-	cmd    *exec.Cmd
-	stdin  io.Closer
 }
 
-// stop stops the server. It is safe to call more than once.
-func (s *server) stop() {
-	_ = s.client.Close()
-	_ = s.stdin.Close()
-	_ = s.cmd.Wait()
-}
-
-// startRedis starts a server without persistence and waits until it is ready.
-func startRedis(dir string, args ...string) (*server, error) {
-	var last error
-	for range 5 { // retry, because another process may take the port first
-		port, err := freePort()
-		if err != nil {
-			return nil, err
-		}
-		s := &server{addr: fmt.Sprintf("127.0.0.1:%d", port)}
-		s.cmd = exec.Command("sh", append([]string{
-			"-c", `"$0" "$@" & read x; kill -9 $!; wait`, redisServerPath, "--bind", "127.0.0.1", "--port", fmt.Sprint(port), "--save", "", "--appendonly", "no", "--repl-diskless-sync-delay", "0",
-			"--dir", dir, "--logfile", filepath.Join(dir, fmt.Sprint("log-", port)),
-		}, args...)...)
-		s.stdin, err = s.cmd.StdinPipe()
-		if err != nil {
-			return nil, err
-		}
-		if err := s.cmd.Start(); err != nil {
-			return nil, err
-		}
-		s.client = redis.NewClient(&redis.Options{Addr: s.addr, ReadTimeout: time.Minute})
-		if last = s.waitReady(filepath.Join(dir, fmt.Sprint("log-", port))); last == nil {
-			return s, nil
-		}
-		s.stop()
-	}
-	return nil, last
-}
-
-// waitReady polls the server's log until it reports that the server is listening or the port is in
-// use. A ping would not be reliable, because another server may have taken the port.
-func (s *server) waitReady(logfile string) error {
-	var log []byte
-	for end := time.Now().Add(time.Minute); time.Now().Before(end) && !strings.Contains(string(log), "already in use"); {
-		if log, _ = os.ReadFile(logfile); strings.Contains(strings.ToLower(string(log)), "ready to accept connections") {
-			return nil
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	return fmt.Errorf("redis-server on %s did not start: %s", s.addr, log)
-}
-
-// startServer starts a dedicated server for the test.
 func startServer(t *testing.T, args ...string) *server {
 	t.Helper()
-	if redisServerPath == "" {
-		t.Skip("needs redis-server")
-	}
-	s := must[*server](t)(startRedis(t.TempDir(), args...))
-	t.Cleanup(s.stop)
-	return s
+	r := exectest.StartRedis(t, append(args, "--repl-diskless-sync-delay", "0")...)
+	client := redis.NewClient(&redis.Options{Addr: r.Addr, ReadTimeout: time.Minute})
+	t.Cleanup(func() { client.Close() })
+	return &server{Redis: r, addr: r.Addr, client: client}
+}
+
+// stop kills the server and closes its client. It is safe to call more than once.
+func (s *server) stop() {
+	_ = s.client.Close()
+	s.Kill()
 }
 
 // do sends a space-separated command and returns the reply.
@@ -188,26 +130,10 @@ func eventually(t *testing.T, condition func() bool) {
 	require.Eventually(t, condition, time.Minute, 50*time.Millisecond)
 }
 
-// freePort returns a free port below 55536, because a cluster node also listens on its port plus
-// 10,000.
-func freePort() (int, error) {
-	for {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return 0, err
-		}
-		port := l.Addr().(*net.TCPAddr).Port
-		l.Close()
-		if port < 55536 {
-			return port, nil
-		}
-	}
-}
-
 // connect returns a client for the shared server and a key prefix that is unique to the test.
 func connect(t testing.TB) (*redis.Client, string) {
 	t.Helper()
-	_ = os.Getenv("PATH") // selects the server, but the test cache ignores what TestMain reads
+	exectest.HasRedis(t) // fails if Redis is required, and shows the test cache what TestMain read
 	c := redis.NewClient(&redis.Options{Addr: sharedAddr})
 	t.Cleanup(func() { c.Close() })
 	return c, fmt.Sprint(t.Name(), " ", rand.Uint32(), ":")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/internal/dev/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/ratelimit"
 	"github.com/distkit/distkit/ratelimit/redislimit"
 	"github.com/redis/go-redis/v9"
@@ -34,10 +34,7 @@ type luaStore struct {
 
 func startLua(t *testing.T, now time.Time) *luaStore {
 	t.Helper()
-	cmd := exec.Command("lua5.4", "testdata/store.lua")
-	if cmd.Err != nil && os.Getenv("REDISLIMIT_LUA") != "required" {
-		t.Skip("needs lua5.4")
-	}
+	cmd := exec.Command(exectest.LookPath(t, "lua5.4"), "testdata/store.lua")
 	in := must[io.WriteCloser](t)(cmd.StdinPipe())
 	out := must[io.ReadCloser](t)(cmd.StdoutPipe())
 	require.NoError(t, cmd.Start())

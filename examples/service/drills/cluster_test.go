@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/distkit/distkit/examples/service/internal/servertest"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -48,7 +49,7 @@ http {
 	client_body_temp_path .; proxy_temp_path .; fastcgi_temp_path .; uwsgi_temp_path .; scgi_temp_path .;
 	server { listen %s; location = / { return 200; } %s }
 }`, c.nginx, &locations))
-	servertest.Run(c.t, c.t.Output(), "nginx", "-p", c.t.TempDir(), "-c", config, "-e", "stderr")
+	servertest.Run(c.t, c.t.Output(), exectest.LookPath(c.t, "nginx"), "-p", c.t.TempDir(), "-c", config, "-e", "stderr")
 	awaitBody(c.t, "http://"+c.nginx, "")
 }
 

@@ -4,16 +4,16 @@ package drills
 
 import (
 	"encoding/json/v2"
-	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/distkit/distkit/examples/service/internal/servertest"
-	"github.com/redis/go-redis/v9"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -26,12 +26,14 @@ const (
 )
 
 // An outage affects either a database or another process.
-type outage func(*testing.T, *servertest.Postgres, *exec.Cmd)
+type outage func(t *testing.T, db *servertest.Postgres, pid int)
 
-func crashDatabase(_ *testing.T, db *servertest.Postgres, _ *exec.Cmd) { db.Crash() }
-func pauseDatabase(t *testing.T, db *servertest.Postgres, _ *exec.Cmd) { db.Pause(t) }
-func killProcess(t *testing.T, _ *servertest.Postgres, cmd *exec.Cmd)  { kill(t, cmd) }
-func pauseProcess(t *testing.T, _ *servertest.Postgres, cmd *exec.Cmd) { pause(t, cmd) }
+func crashDatabase(_ *testing.T, db *servertest.Postgres, _ int) { db.Crash() }
+func pauseDatabase(t *testing.T, db *servertest.Postgres, _ int) { db.Pause(t) }
+
+func sendSignal(signal syscall.Signal) outage {
+	return func(t *testing.T, _ *servertest.Postgres, pid int) { require.NoError(t, syscall.Kill(pid, signal)) }
+}
 
 func TestServiceLog(t *testing.T) {
 	beginDrill(t)
@@ -49,11 +51,11 @@ func TestServiceLog(t *testing.T) {
 			{"lru: serving stale values", "cache items", "the store did not respond"},
 			{"httplimit: rejecting requests after a failed lookup", "policy default", deadline},
 		}},
-		"Redis killed": {killProcess, []line{
+		"Redis killed": {sendSignal(syscall.SIGKILL), []line{
 			{"redislru: cannot receive invalidations", "cache items", refused},
 			{"redislimit: deciding without Redis", "limiter api:", refused},
 		}},
-		"Redis paused": {pauseProcess, []line{
+		"Redis paused": {sendSignal(syscall.SIGSTOP), []line{
 			{"redislru: cannot receive invalidations", "cache items", "Redis is unavailable: .*(" + deadline + "|i/o timeout)"},
 			{"redislimit: deciding without Redis", "limiter api:", "no response within 5s|i/o timeout"},
 		}},
@@ -61,14 +63,14 @@ func TestServiceLog(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			db, addr := startPostgres(t), servertest.UnusedAddr(t)
-			redis, redisAddr := startRedis(t)
-			service := startProgram(t, "service", config{Addr: addr, DSN: db.DSN(), Redis: redisAddr})
+			redis := exectest.StartRedis(t, "--requirepass", secret)
+			service := startProgram(t, "service", config{Addr: addr, DSN: db.DSN(), Redis: redis.Addr})
 			for _, path := range []string{"/local/", "/shared/", "/limited/"} {
 				sendRequests(t, "PUT", "http://"+addr+path+secret)
 			}
 			require.Empty(t, service.output(), "a healthy service prints nothing")
 
-			drill.outage(t, db, redis)
+			drill.outage(t, db, redis.PID)
 			service.awaitLines(t, 0, drill.want...)
 		})
 	}
@@ -90,11 +92,11 @@ func TestStoreLog(t *testing.T) {
 		"database paused": {pauseDatabase, 0, map[string][]line{
 			"c": {{"httpquorum: the store failed", "node c", "did not respond"}},
 		}},
-		"node killed": {killProcess, 6 * time.Minute, map[string][]line{
+		"node killed": {sendSignal(syscall.SIGKILL), 6 * time.Minute, map[string][]line{
 			"a": {{down, "node a calling c", refused}, {missing, "node c", "node is down"}},
 			"b": {{down, "node b calling c", refused}},
 		}},
-		"node paused": {pauseProcess, 6 * time.Minute, map[string][]line{
+		"node paused": {sendSignal(syscall.SIGSTOP), 6 * time.Minute, map[string][]line{
 			"a": {{down, "node a calling c", deadline}, {missing, "node c", "node is down"}},
 			"b": {{down, "node b calling c", deadline}},
 		}},
@@ -112,22 +114,12 @@ func TestStoreLog(t *testing.T) {
 				require.Empty(t, node.output(), "healthy node %s prints nothing", name)
 			}
 
-			drill.outage(t, db, c.nodes["c"].cmd)
+			drill.outage(t, db, c.nodes["c"].cmd.Process.Pid)
 			for name, want := range drill.want {
 				c.nodes[name].awaitLines(t, drill.delay, want...)
 			}
 		})
 	}
-}
-
-func startRedis(t *testing.T) (cmd *exec.Cmd, addr string) {
-	addr = servertest.UnusedAddr(t)
-	host, port, _ := strings.Cut(addr, ":")
-	cmd = servertest.Run(t, nil, "redis-server", "--bind", host, "--port", port, "--requirepass", secret, "--dir", t.TempDir(), "--save", "")
-	client := redis.NewClient(&redis.Options{Addr: addr, Password: secret})
-	defer client.Close()
-	await(t, 0, func(c *assert.CollectT) { assert.NoError(c, client.Ping(t.Context()).Err()) })
-	return cmd, addr
 }
 
 // sendRequests repeats a request until the test ends. It returns once enough have succeeded to span

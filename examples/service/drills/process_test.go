@@ -13,11 +13,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/distkit/distkit/examples/service/internal/servertest"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -51,9 +51,7 @@ func TestMain(m *testing.M) {
 
 // beginDrill makes t a parallel test, or skips it.
 func beginDrill(t *testing.T) {
-	if os.Getenv("SERVICE_DRILLS") != "required" {
-		t.Skip("takes minutes; set SERVICE_DRILLS=required")
-	}
+	exectest.SkipSlow(t, "it takes minutes")
 	t.Parallel()
 }
 
@@ -82,8 +80,6 @@ func kill(t *testing.T, cmd *exec.Cmd) {
 	require.NoError(t, cmd.Process.Kill())
 	_ = cmd.Wait() // reports the kill
 }
-
-func pause(t *testing.T, cmd *exec.Cmd) { require.NoError(t, cmd.Process.Signal(syscall.SIGSTOP)) }
 
 func startPostgres(t *testing.T) *servertest.Postgres {
 	db := servertest.NewPostgres(t)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/service/postgres"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/lru/redislru"
 	"github.com/jackc/pgx/v5"
@@ -52,7 +53,7 @@ type deployment struct {
 	db        *pgxpool.Pool // for the test's own queries
 	instances []*catalog    // one in memory, or two with Redis
 	dsn       string
-	socket    string // where Redis listens
+	redisAddr string
 	opts      []redislru.Option
 }
 
@@ -80,14 +81,14 @@ func newDeployment(t *testing.T, kind cacheKind, opts []redislru.Option) *deploy
 	if kind == withRedisL2 {
 		d.opts = append(slices.Clip(opts), redislru.WithSecondLevel(time.Hour))
 	}
-	d.socket = postgres.StartRedis(t)
+	d.redisAddr = exectest.StartRedis(t).Addr
 	d.addRedisInstance()
 	d.addRedisInstance()
 	return d
 }
 
 func (d *deployment) addRedisInstance() *catalog {
-	return d.addInstance(newRedisCatalog(connect(d.t, d.dsn, dropCancelRequests), connectRedis(d.t, d.socket), d.opts...))
+	return d.addInstance(newRedisCatalog(connect(d.t, d.dsn, dropCancelRequests), connectRedis(d.t, d.redisAddr), d.opts...))
 }
 
 func (d *deployment) addInstance(c *catalog, err error) *catalog {
@@ -99,7 +100,7 @@ func (d *deployment) addInstance(c *catalog, err error) *catalog {
 
 // pauseRedis stops the deployment's Redis server until the call to resume or the end of the test.
 func (d *deployment) pauseRedis() (resume func()) {
-	info := connectRedis(d.t, d.socket).InfoMap(d.t.Context(), "server")
+	info := connectRedis(d.t, d.redisAddr).InfoMap(d.t.Context(), "server")
 	require.NoError(d.t, info.Err())
 	pid, err := strconv.Atoi(info.Item("Server", "process_id"))
 	require.NoError(d.t, err)

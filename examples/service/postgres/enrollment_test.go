@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/examples/service/postgres"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/lru/redislru"
 	"github.com/jackc/pgx/v5"
@@ -36,11 +37,11 @@ func eachCache(t *testing.T, backedTTL time.Duration, test func(t *testing.T, st
 		})
 	})
 	t.Run("redislru", func(t *testing.T) {
-		dsn, socket := postgres.NewDatabase(t, enrollmentSchema), postgres.StartRedis(t)
+		dsn, redisAddr := postgres.NewDatabase(t, enrollmentSchema), exectest.StartRedis(t).Addr
 		test(t, func() *school {
 			s := &school{db: connect(t, dsn)}
 			opts := append(healthyRedis(), redislru.WithNegativeTTL(time.Hour))
-			cache, err := redislru.New(connectRedis(t, socket), "students", 10_000, lru.ReadOnly(s.load), opts...)
+			cache, err := redislru.New(connectRedis(t, redisAddr), "students", 10_000, lru.ReadOnly(s.load), opts...)
 			require.NoError(t, err)
 			t.Cleanup(func() {
 				assert.NoError(t, errors.Join(cache.Flush(context.Background()), cache.Close(context.Background())))

@@ -29,6 +29,5 @@ func StartStandby(t *testing.T, dsn string) (standbyDSN string, failOver func())
 	}
 }
 
-func CrashServer(t *testing.T)                { sharedServer(t).Crash() }
-func RestartServer(t *testing.T)              { sharedServer(t) }
-func StartRedis(t *testing.T) (socket string) { return sharedServer(t).startRedis(t) }
+func CrashServer(t *testing.T)   { sharedServer(t).Crash() }
+func RestartServer(t *testing.T) { sharedServer(t) }

@@ -31,8 +31,8 @@ func connect(t *testing.T, dsn string, configure ...func(*pgx.ConnConfig)) *pgxp
 	return db
 }
 
-func connectRedis(t *testing.T, socket string) *redis.Client {
-	client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket})
+func connectRedis(t *testing.T, redisAddr string) *redis.Client {
+	client := redis.NewClient(&redis.Options{Addr: redisAddr})
 	t.Cleanup(func() { assert.NoError(t, client.Close()) })
 	return client
 }

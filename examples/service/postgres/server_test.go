@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"regexp"
 	"testing"
 	"time"
@@ -27,16 +26,6 @@ type server struct {
 	schemas int
 }
 
-// lookPath finds a server program, or skips the test.
-func lookPath(t *testing.T, name string) string {
-	program, err := exec.LookPath(name)
-	if err != nil && os.Getenv("SERVICE_POSTGRES") != "required" {
-		t.Skip("requires a server: ", err)
-	}
-	require.NoError(t, err)
-	return program
-}
-
 // shared is the server that all tests use, one at a time. The first one starts it.
 var shared *server
 
@@ -51,7 +40,6 @@ func TestMain(m *testing.M) {
 
 // sharedServer returns the running server, or skips the test if PostgreSQL is not installed.
 func sharedServer(t *testing.T) *server {
-	lookPath(t, "postgres")
 	if shared == nil {
 		shared = &server{Postgres: servertest.NewPostgres(t)}
 	}

@@ -5,12 +5,10 @@ package postgres
 import (
 	"context"
 	"errors"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/lru"
 	"github.com/distkit/distkit/lru/redislru"
 	"github.com/jackc/pgx/v5"
@@ -19,25 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// startRedis starts a Redis server next to s, and returns the path of its socket.
-func (s *server) startRedis(t *testing.T) (socket string) {
-	socket = filepath.Join(must(os.MkdirTemp(s.Dir, "")), "redis")
-	cmd := exec.Command(lookPath(t, "redis-server"), "--port", "0", "--unixsocket", socket, "--dir", s.Dir, "--save", "")
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() {
-		assert.NoError(t, cmd.Process.Kill())
-		_ = cmd.Wait() // reports the kill
-	})
-	eventually(t, "Redis listens", func() bool {
-		_, err := os.Stat(socket)
-		return err == nil
-	})
-	return socket
-}
-
 // newSharedCache returns a redislru cache with its own client, like one in another process.
-func newSharedCache(t *testing.T, socket string, store lru.Store[Key, Row]) *redislru.Cache[Key, Row] {
-	client := redis.NewClient(&redis.Options{Network: "unix", Addr: socket})
+func newSharedCache(t *testing.T, redisAddr string, store lru.Store[Key, Row]) *redislru.Cache[Key, Row] {
+	client := redis.NewClient(&redis.Options{Addr: redisAddr})
 	t.Cleanup(func() { assert.NoError(t, client.Close()) })
 	c := must(redislru.New(client, "accounts", 1000, store,
 		redislru.WithSecondLevel(time.Hour), redislru.WithNegativeTTL(time.Hour), redislru.WithTTL(time.Hour)))
@@ -48,9 +30,9 @@ func newSharedCache(t *testing.T, socket string, store lru.Store[Key, Row]) *red
 // Two caches see a committed transaction, and never an open or rolled-back one.
 func TestTransact(t *testing.T) {
 	s := sharedServer(t)
-	db, socket, key := s.newDatabase(t), s.startRedis(t), testKeys(1)[0]
+	db, redisAddr, key := s.newDatabase(t), exectest.StartRedis(t).Addr, testKeys(1)[0]
 	store := Store{db.pool(4)}
-	a, b := newSharedCache(t, socket, store), newSharedCache(t, socket, Store{db.pool(4)})
+	a, b := newSharedCache(t, redisAddr, store), newSharedCache(t, redisAddr, Store{db.pool(4)})
 	require.NoError(t, a.Set(t.Context(), key, Row{Balance: 100}))
 
 	const rolledBack = -1

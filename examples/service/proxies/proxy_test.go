@@ -5,11 +5,10 @@ package proxies
 import (
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
 	"testing"
 
 	"github.com/distkit/distkit/examples/service/internal/servertest"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -43,7 +42,7 @@ http://:%s {
 	}
 }
 `, setting, port, host, upstream))
-	run(t, "caddy", "run", "--config", config)
+	servertest.Run(t, t.Output(), exectest.LookPath(t, "caddy"), "run", "--config", config)
 	return addr
 }
 
@@ -66,17 +65,6 @@ entryPoints:
     forwardedHeaders:
       trustedIPs: [%s]
 `, routes, addr, trusted))
-	run(t, "traefik", "--configFile", config)
+	servertest.Run(t, t.Output(), exectest.LookPath(t, "traefik"), "--configFile", config)
 	return addr
-}
-
-// run runs a program until the test ends. If the program is not in PATH, the test is skipped unless
-// SERVICE_PROXIES is set to "required".
-func run(t *testing.T, name string, args ...string) {
-	program, err := exec.LookPath(name)
-	if err != nil && os.Getenv("SERVICE_PROXIES") != "required" {
-		t.Skip("requires a proxy: ", err)
-	}
-	require.NoError(t, err)
-	servertest.Run(t, t.Output(), program, args...)
 }

@@ -12,7 +12,7 @@
 // subject (a value under test) together with the format that it covers. After adding a release, run
 // this command to generate its files:
 //
-//	COMPAT_RELEASE=required go test ./internal/dev/compat/upgrade -run Wrote -args -add
+//	DISTKIT_SLOW_TESTS=1 go test ./internal/dev/compat/upgrade -run Wrote -args -add
 //
 // # Intentional changes
 //

@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/stretchr/testify/assert"
 )
@@ -22,7 +23,7 @@ var functionBudgets = map[string]int{
 // engine, or a cache's fields lead to a Redis client, each package gets thousands more. See "Code that is
 // compiled once" in ARCHITECTURE.md.
 func TestCompiledFunctionBudgets(t *testing.T) {
-	repo.Require(t, "INSTALL", "it compiles programs with caches")
+	exectest.SkipSlow(t, "it compiles programs with caches")
 	requirePinnedGo(t)
 	for name, budget := range functionBudgets {
 		functions := compiledFunctions(t, "./testdata/build/"+name)

@@ -5,5 +5,5 @@
 //
 // The tests compile the library and a Redis client, which can take minutes, so they are opt-in:
 //
-//	INSTALL=required go test -timeout 1h ./internal/dev/install
+//	DISTKIT_SLOW_TESTS=1 go test -timeout 1h ./internal/dev/install
 package install

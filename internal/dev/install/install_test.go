@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -75,7 +76,7 @@ func TestRunExampleWithoutClone(t *testing.T) {
 func TestTestsPassInModuleCache(t *testing.T) {
 	u := newUser(t)
 	u.run("get", "-t", library+"/...@"+branch)
-	u.env = append(u.env, "GOWORK=", "INSTALL=", "COMPAT_RELEASE=") // as on a user's machine
+	u.env = append(u.env, "GOWORK=", "DISTKIT_SLOW_TESTS=", "DISTKIT_REQUIRE_PROGRAMS=") // as on a user's machine
 	args := []string{"test", "-vet=off"}
 	for _, dir := range []string{"examples", "internal/hash64", "internal/dev/repocheck", "internal/dev/install", "internal/dev/compat/upgrade"} {
 		args = append(args, path.Join(library, dir))
@@ -94,7 +95,7 @@ type user struct {
 // repository. Other modules come from this machine's module cache or the configured proxy.
 func newUser(t *testing.T) *user {
 	t.Helper()
-	repo.Require(t, "INSTALL", "it compiles the library as a dependency")
+	exectest.SkipSlow(t, "it compiles the library as a dependency")
 	home := t.TempDir()
 	u := &user{t: t, dir: filepath.Join(home, "module"), downloads: filepath.Join(home, "downloads")}
 	cached := filepath.Join(command(t, "go", "env", "GOMODCACHE"), "cache", "download")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/distkit/distkit"
 	"github.com/distkit/distkit/internal/codec"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/distkit/distkit/internal/hash64"
 	"github.com/stretchr/testify/assert"
@@ -76,14 +77,12 @@ func TestKindsHaveGoldenFilesAndDocs(t *testing.T) {
 func TestFormatsReader(t *testing.T) {
 	m := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(pages(t)["docs/formats.md"])
 	require.NotNil(t, m, "docs/formats.md has no Python reader")
-	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip("the reader needs python3: ", err)
-	}
+	python := exectest.LookPath(t, "python3")
 	args, want := []string{"-c", m[1]}, []string(nil)
 	for path, encoded := range goldenEncodings(t) {
 		args, want = append(args, root+"/"+path), append(want, envelope(t, []byte(encoded)))
 	}
-	out := repo.Output(t, exec.Command("python3", args...))
+	out := repo.Output(t, exec.Command(python, args...))
 	assert.Equal(t, want, strings.Split(strings.ReplaceAll(out, "\r", ""), "\n"))
 }
 

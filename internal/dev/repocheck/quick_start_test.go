@@ -3,7 +3,6 @@ package repocheck
 import (
 	"context"
 	"go/format"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/internal/dev/testkit"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -71,7 +71,7 @@ func checkProgram(t *testing.T, source, output string) {
 	cmd.Dir = dir
 	if strings.Contains(source, "go-redis") {
 		require.Contains(t, source, "REDIS_ADDR", "the program must use the test's Redis server")
-		cmd.Env = append(cmd.Environ(), "REDIS_ADDR="+startRedis(t))
+		cmd.Env = append(cmd.Environ(), "REDIS_ADDR="+exectest.StartRedis(t).Addr)
 	}
 	assert.Equal(t, strings.TrimSpace(output), repo.Output(t, cmd))
 }
@@ -81,24 +81,4 @@ func checkProgram(t *testing.T, source, output string) {
 func build(t *testing.T, binary, source string) {
 	t.Helper()
 	repo.Go(t, root, "build", "-gcflags=-l -dwarf=false", "-ldflags=-s -w", "-o", binary, source)
-}
-
-// startRedis starts a server on loopback and returns its address.
-func startRedis(t *testing.T) string {
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("the program compiles, but running it requires redis-server")
-	}
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, l.Close())
-	addr := l.Addr().String()
-	host, port, _ := strings.Cut(addr, ":")
-	server := exec.CommandContext(t.Context(), "redis-server", "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir())
-	require.NoError(t, server.Start())
-	t.Cleanup(func() { _ = server.Wait() }) // Wait reports that the server was killed
-	require.Eventually(t, func() bool {
-		conn, err := net.Dial("tcp", addr)
-		return err == nil && conn.Close() == nil
-	}, time.Minute, 10*time.Millisecond)
-	return addr
 }

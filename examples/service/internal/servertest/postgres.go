@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -41,9 +42,7 @@ func (s *Postgres) Backup(t *testing.T) *Postgres {
 
 // newPostgres creates a server's data directory with one of the tools next to the postgres program.
 func newPostgres(t *testing.T, tool string, args ...string) *Postgres {
-	program, err := exec.LookPath("postgres")
-	require.NoError(t, err)
-	program, err = filepath.EvalSymlinks(program)
+	program, err := filepath.EvalSymlinks(exectest.LookPath(t, "postgres"))
 	require.NoError(t, err)
 	// t.TempDir is too long for a socket's path, and only its owner can enter its parent.
 	dir, err := os.MkdirTemp("", "pg")

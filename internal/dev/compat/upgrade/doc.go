@@ -5,5 +5,5 @@
 // The tests take minutes with an empty build cache, so they are skipped by default. This command
 // runs them, and fails if the release or redis-server is unavailable:
 //
-//	COMPAT_RELEASE=required go test ./internal/dev/compat/...
+//	DISTKIT_SLOW_TESTS=1 DISTKIT_REQUIRE_PROGRAMS=1 go test ./internal/dev/compat/...
 package upgrade

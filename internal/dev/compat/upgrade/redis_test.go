@@ -2,38 +2,20 @@ package upgrade
 
 import (
 	"fmt"
-	"net"
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// startRedis starts a Redis server on loopback and returns its address.
-func startRedis(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, l.Close())
-	addr := l.Addr().String()
-	host, port, _ := strings.Cut(addr, ":")
-	server := exec.CommandContext(t.Context(), "redis-server", "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir())
-	require.NoError(t, server.Start())
-	t.Cleanup(func() { _ = server.Wait() }) // Wait reports that the server was killed
-	require.Eventually(t, func() bool {
-		conn, err := net.Dial("tcp", addr)
-		return err == nil && conn.Close() == nil
-	}, time.Minute, 10*time.Millisecond)
-	return addr
-}
-
 // Old and new servers alternately consume from a shared limit, quota or slot pool of size 100 in
 // Redis. Each must account for the other's usage.
 func TestLimitsInRedis(t *testing.T) {
-	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), startRedis(t)
+	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), exectest.StartRedis(t).Addr
 	kinds := strings.Fields(repo.Output(t, exec.Command(p.old, "list")))
 	require.NotEmpty(t, kinds)
 	for _, kind := range kinds {
@@ -51,7 +33,7 @@ func TestLimitsInRedis(t *testing.T) {
 // it would after a stale plan lookup, and allows 5 more. The larger plan must count those too,
 // leaving 65.
 func TestPlanSwitchInRedis(t *testing.T) {
-	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), startRedis(t)
+	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), exectest.StartRedis(t).Addr
 	for direction, pair := range p.pairs() {
 		request := func(program, plan, n string) string {
 			return repo.Output(t, exec.Command(program, addr, "plan-of-"+plan, direction, "request", n))
@@ -65,7 +47,7 @@ func TestPlanSwitchInRedis(t *testing.T) {
 // During a deploy that changes the algorithm, a token bucket and a window share a key, and each allows
 // 100 events. Both servers use both, so each must read and preserve the parts that the other wrote.
 func TestBucketAndWindowInRedis(t *testing.T) {
-	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), startRedis(t)
+	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), exectest.StartRedis(t).Addr
 	for _, kinds := range [][2]string{
 		{"bucket", "fixed-window"},
 		{"sliding-window", "fraction"},
@@ -88,7 +70,7 @@ func TestBucketAndWindowInRedis(t *testing.T) {
 // One server overdraws a limit of 100 by 50. The other must reject requests without reducing the
 // overdraft, so that a refund of 60 leaves exactly 10.
 func TestOverdraftsInRedis(t *testing.T) {
-	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), startRedis(t)
+	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), exectest.StartRedis(t).Addr
 	for _, kind := range []string{"bucket", "fraction", "several", "plans", "quota"} {
 		for direction, pair := range p.pairs() {
 			do := func(program, action, n string) string {
@@ -105,7 +87,7 @@ func TestOverdraftsInRedis(t *testing.T) {
 // One server overdraws a rolling window of 100 by 50. The other refunds events from both ends of the log,
 // and the first must then allow exactly what the refunds freed.
 func TestRollingRefundsInRedis(t *testing.T) {
-	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), startRedis(t)
+	p, addr := build(t, "ratelimit/redislimit/testdata/peer", "build"), exectest.StartRedis(t).Addr
 	for direction, pair := range p.pairs() {
 		do := func(program, action, n string) string {
 			return repo.Output(t, exec.Command(program, addr, "rolling", direction, action, n))

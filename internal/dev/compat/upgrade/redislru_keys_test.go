@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/internal/dev/testkit/repo"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -26,7 +27,7 @@ func TestKeyChangeInRedis(t *testing.T) {
 	}
 	p, addr := build(t, pkg, "build"), *cluster
 	if addr == "" {
-		addr = startRedis(t)
+		addr = exectest.StartRedis(t).Addr
 	}
 	old, next := []string{p.old, "marshaled"}, []string{p.new, "struct"}
 	pairs := map[string][2][]string{"old to new": {old, next}, "new to old": {next, old}}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -52,7 +53,7 @@ func awaitResponse(t *testing.T, peer func(command string) string, command, want
 // unrelated keys, and read the values that the other stores in the L2 cache.
 func TestCachesInRedis(t *testing.T) {
 	p := build(t, "lru/redislru/testdata/peer", "build")
-	addr := startRedis(t)
+	addr := exectest.StartRedis(t).Addr
 	for _, kind := range []string{"local", "second-level", "codec"} {
 		for direction, pair := range p.pairs() {
 			t.Run(kind+" "+direction, func(t *testing.T) {
@@ -110,7 +111,7 @@ func testInvalidations(t *testing.T, writer, reader func(command string) string)
 // stores in the L2 cache, and apply its invalidations.
 func TestGroupedInRedis(t *testing.T) {
 	p := build(t, "lru/redislru/testdata/groupedpeer", "build")
-	addr := startRedis(t)
+	addr := exectest.StartRedis(t).Addr
 	for _, kind := range []string{"struct", "string"} {
 		for direction, pair := range p.pairs() {
 			t.Run(kind+" "+direction, func(t *testing.T) {
@@ -143,7 +144,7 @@ func TestGroupedInRedis(t *testing.T) {
 // the other changes it.
 func TestSharedInRedis(t *testing.T) {
 	p := build(t, "lru/redislru/testdata/sharedpeer", "build")
-	addr := startRedis(t)
+	addr := exectest.StartRedis(t).Addr
 	for _, kind := range []string{"json", "xml"} {
 		for direction, pair := range p.pairs() {
 			t.Run(kind+" "+direction, func(t *testing.T) {
@@ -176,7 +177,7 @@ func TestSharedInRedis(t *testing.T) {
 
 // Old and new processes update one value concurrently. Each must detect the other's changes, so that none is lost.
 func TestSharedUpdatesInRedis(t *testing.T) {
-	p, addr := build(t, "lru/redislru/testdata/sharedpeer", "build"), startRedis(t)
+	p, addr := build(t, "lru/redislru/testdata/sharedpeer", "build"), exectest.StartRedis(t).Addr
 	const updates = 200
 	for _, kind := range []string{"json", "xml"} {
 		var processes []*exec.Cmd

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/internal/dev/curves"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/stretchr/testify/require"
 )
 
@@ -31,31 +31,8 @@ type relay struct {
 
 // startRelay starts redis-server on loopback. It skips the test if redis-server is not installed.
 func startRelay(t *testing.T) *relay {
-	program, err := exec.LookPath("redis-server")
-	if err != nil {
-		t.Skip("requires redis-server: ", err)
-	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	conn, err := net.Dial("tcp", exectest.StartRedis(t).Addr)
 	require.NoError(t, err)
-	require.NoError(t, free.Close())
-	_, port, _ := net.SplitHostPort(free.Addr().String())
-
-	// The shell kills the server when its stdin closes, which happens even if this process crashes.
-	shell := exec.Command("sh", "-c", `"$0" --bind 127.0.0.1 --port "$1" --save "" & read x; kill -9 $!; wait`, program, port)
-	shell.Dir = t.TempDir()
-	stdin, err := shell.StdinPipe()
-	require.NoError(t, err)
-	require.NoError(t, shell.Start())
-	t.Cleanup(func() {
-		stdin.Close()
-		_ = shell.Wait() // the exit status is irrelevant
-	})
-
-	var conn net.Conn
-	require.Eventually(t, func() bool {
-		conn, err = net.Dial("tcp", free.Addr().String())
-		return err == nil
-	}, time.Minute, 10*ms)
 	t.Cleanup(func() { conn.Close() })
 	return &relay{redis: conn, replies: bufio.NewReader(conn)}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"time"
 
 	"github.com/distkit/distkit/internal/dev/curves"
+	"github.com/distkit/distkit/internal/dev/testkit/exectest"
 	"github.com/distkit/distkit/internal/sleep"
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
@@ -41,26 +41,9 @@ type realRedis struct {
 
 // startRedis starts redis-server on a Unix socket. It must be called outside a synctest bubble.
 func startRedis(t *testing.T) *realRedis {
-	if _, err := exec.LookPath("redis-server"); err != nil {
-		t.Skip("needs redis-server")
-	}
-	dir := t.TempDir()
-	// The shell kills the server when its stdin closes, which happens even if this process crashes.
-	server := exec.Command("sh", "-c", `redis-server --port 0 --unixsocket socket --save "" & read x; kill $!; wait`)
-	server.Dir = dir
-	stdin, err := server.StdinPipe()
+	server := exectest.StartRedis(t, "--unixsocket", "socket")
+	conn, err := net.Dial("unix", filepath.Join(server.Dir, "socket"))
 	require.NoError(t, err)
-	require.NoError(t, server.Start())
-	t.Cleanup(func() {
-		stdin.Close()
-		server.Wait()
-	})
-
-	var conn net.Conn
-	require.Eventually(t, func() bool {
-		conn, err = net.Dial("unix", filepath.Join(dir, "socket"))
-		return err == nil
-	}, time.Minute, 10*ms)
 	t.Cleanup(func() { conn.Close() })
 	return &realRedis{conn: bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn)), scripts: map[string]any{}}
 }
