@@ -4,7 +4,7 @@ FUZZTIME ?= 5s
 
 .PHONY: test test-long fmt check fuzz bench ci
 
-# Test every module in the workspace.
+# Test every module in the workspace, unlike go test ./..., which tests only the root module.
 test:
 	go test work
 
