@@ -1,0 +1,43 @@
+package main
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/vclock/hlc"
+)
+
+// A row is a big-endian timestamp, a kind and a value, so comparing rows as bytes orders them by time,
+// and breaks ties the same way on every node. A write through a node whose clock is behind can lose to an earlier one.
+const (
+	timestampSize = 8
+	headerSize    = timestampSize + 1
+
+	kindValue     = 'v'
+	kindTombstone = 'x'
+)
+
+func newRow(at hlc.Timestamp, kind byte, value []byte) []byte {
+	row := binary.BigEndian.AppendUint64(nil, uint64(at))
+	row = append(row, kind)
+	return append(row, value...)
+}
+
+func isTombstone(row []byte) bool { return row[timestampSize] == kindTombstone }
+
+func newer(a, b []byte) []byte {
+	if bytes.Compare(b, a) > 0 {
+		return b
+	}
+	return a
+}
+
+// merge is newer for a replica, which also keeps invalid rows off its disk.
+func merge(stored, incoming []byte) ([]byte, error) {
+	if len(incoming) < headerSize {
+		return nil, quorum.Permanent(errors.New("the row is too short"))
+	}
+	return newer(stored, incoming), nil
+}
