@@ -38,7 +38,8 @@ func TestCompiledFunctionBudgets(t *testing.T) {
 func compiledFunctions(t *testing.T, pkg string) int {
 	t.Helper()
 	list := exec.Command("go", "list", "-export", "-f", "{{.Export}}", pkg)
-	list.Env = append(list.Environ(), "GOWORK=", "GOOS=linux", "GOARCH=amd64")
+	// CI's own flags disable inlining in go-redis, which would lower the count.
+	list.Env = append(list.Environ(), "GOWORK=", "GOOS=linux", "GOARCH=amd64", "GOFLAGS=-trimpath -gcflags=all=-dwarf=false")
 	symbols := repo.Go(t, ".", "tool", "nm", repo.Output(t, list))
 	return len(regexp.MustCompile(`(?m)^ *[0-9a-f]+ [Tt] `).FindAllStringIndex(symbols, -1))
 }
