@@ -11,6 +11,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/bloom"
+	"github.com/distkit/distkit/cms"
+	"github.com/distkit/distkit/hll"
+	"github.com/distkit/distkit/merkle"
+	"github.com/distkit/distkit/ring"
+	"github.com/distkit/distkit/vclock"
+	"github.com/distkit/distkit/vclock/hlc"
+	"github.com/distkit/distkit/vclock/itc"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -93,6 +101,37 @@ func TestStandardTypesKeepHash(t *testing.T) {
 		Raw  json.RawMessage
 	}
 	assert.Equal(t, "34007415d6f912ea", shapeHash(reflect.TypeFor[value]()))
+}
+
+// A shape hash covers private fields, so changing one in these types makes the L2 values that contain it miss during
+// a deploy. If that is intended, update the hash and add an upgrade step. The hashes are those that dd45dcc0 stores.
+func TestLibraryTypesKeepHash(t *testing.T) {
+	for typ, want := range map[reflect.Type]string{
+		reflect.TypeFor[bloom.Classic]():           "f25aa6f6e86fe0be",
+		reflect.TypeFor[bloom.Counting]():          "8fc9004a50021c66",
+		reflect.TypeFor[bloom.Filter]():            "c55bbc7fcb470586",
+		reflect.TypeFor[bloom.Rotating]():          "7bf6bbe19228bfef",
+		reflect.TypeFor[bloom.Scalable]():          "b48197bab6cef394",
+		reflect.TypeFor[bloom.Static]():            "29affb197df3782a",
+		reflect.TypeFor[cms.Sketch]():              "191f3a7c27e24a60",
+		reflect.TypeFor[cms.TopK]():                "f17c0a8df6a3a66f",
+		reflect.TypeFor[cms.Trending]():            "c9d388aee6684fae",
+		reflect.TypeFor[cms.Window]():              "21b529a4933c54a8",
+		reflect.TypeFor[cms.TopKWindow]():          "ff2dcad1156e6490",
+		reflect.TypeFor[hll.ExaLogLog]():           "4f9980b368007b51",
+		reflect.TypeFor[hll.Redis]():               "e9e2be9bf730df69",
+		reflect.TypeFor[hll.Sketch]():              "003410949bfe3e2e",
+		reflect.TypeFor[hll.Window]():              "954aaa3d2f2e4838",
+		reflect.TypeFor[merkle.Tree]():             "57398de0361f1e0a",
+		reflect.TypeFor[ring.Ring]():               "64ce8d4598d1c9b0",
+		reflect.TypeFor[ring.Table]():              "44c9c88bb334558e",
+		reflect.TypeFor[vclock.Clock]():            "bfae81fe94ed09a3",
+		reflect.TypeFor[vclock.Siblings[string]](): "f3b5d8a776471e08",
+		reflect.TypeFor[itc.Stamp]():               "5227993f29cefe1f",
+		reflect.TypeFor[hlc.Timestamp]():           "14513a241191c1fd",
+	} {
+		assert.Equal(t, want, shapeHash(typ), "%v", typ)
+	}
 }
 
 // json.Number has gained MarshalJSONTo without a change of encoding.
