@@ -1,4 +1,4 @@
-# Shortcuts for the commands in CONTRIBUTING.md.
+# Shortcuts for common commands. CONTRIBUTING.md says which checks a change needs.
 
 FUZZTIME ?= 5s
 

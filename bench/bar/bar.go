@@ -15,7 +15,10 @@
 //
 //	go -C bench run . [-run regexp] [package ...]
 //
-// To run them as Go benchmarks, for profiling or benchstat:
+// Report performance as the ratio to the fastest peer in the same run. Ratios differ between CPUs, so
+// all rows of docs/benchmarks.md must come from one run on one machine.
+//
+// To run the rows as Go benchmarks, for profiling or benchstat:
 //
 //	go -C bench test -bench 'Rows/ring/' -cpuprofile cpu.out .
 package bar

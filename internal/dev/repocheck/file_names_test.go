@@ -14,12 +14,26 @@ import (
 )
 
 // testKinds lists the prefixes that a test file may have instead of a source file's name. Each is a
-// kind of file that recurs in many packages.
+// kind of file that recurs in many packages, and testFileAdvice explains it.
 var testKinds = []string{
 	"accuracy", "bench", "decode", "example", "export", "fuzz", "helpers", "large_input", "reference", "reused_buffers",
 }
 
 const maxTestFileLines = 800
+
+const testFileAdvice = `Name a test file after the source file that it mainly tests, as in lease_test.go. To split a long
+one, add a topic, as in lease_starvation_test.go. A scenario that spans several files goes with its
+entry point, and a test of all the package's types with its main file, as in bloom_reset_test.go.
+The only other prefixes are:
+
+	accuracy             statistical error bounds
+	bench, export, fuzz  as usual in Go
+	decode               decoders' errors and memory use
+	example              Examples, and tests of an Example or a guide's code
+	helpers              shared fixtures
+	large_input          testkit.TestLargeInputs
+	reference            a simple implementation to compare with
+	reused_buffers       testkit.TestReusedBuffers`
 
 // testFileProblems describes each test file in dir that is misnamed or too long. It ignores build
 // constraints, so that the result is the same on every platform.
@@ -57,8 +71,11 @@ func testFileProblems(t *testing.T, fsys fs.FS, dir string) []string {
 func TestTestFiles(t *testing.T) {
 	for _, dir := range append(publicPackages(t), ".") {
 		for _, problem := range testFileProblems(t, tree, dir) {
-			t.Errorf("%s; see CONTRIBUTING.md#every-change", problem)
+			t.Error(problem)
 		}
+	}
+	if t.Failed() {
+		t.Log(testFileAdvice)
 	}
 }
 
@@ -83,12 +100,4 @@ func TestTestFileProblems(t *testing.T) {
 		"p/leases_test.go is not named after a source file",
 		"p/ring_test.go is not named after a source file",
 	}, testFileProblems(t, fsys, "p"))
-}
-
-func TestTestKindsInContributing(t *testing.T) {
-	_, section, _ := strings.Cut(pages(t)["CONTRIBUTING.md"], "\n#### Every change\n")
-	section, _, _ = strings.Cut(section, "\n#")
-	for _, kind := range testKinds {
-		assert.True(t, strings.Contains(section, "`"+kind+"`"), "CONTRIBUTING.md does not list the test file prefix %s", kind)
-	}
 }
