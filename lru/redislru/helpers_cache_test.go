@@ -17,6 +17,9 @@ import (
 )
 
 // table is an in-memory database that implements lru.Store.
+//
+// Each new pair of key and value types takes seconds to compile, so use [string, string] or
+// [uuid, *row] unless the test depends on the types.
 type table[K comparable, V any] struct {
 	rows   sync.Map
 	loads  atomic.Int64

@@ -140,7 +140,7 @@ func connect(t testing.TB) (*redis.Client, string) {
 }
 
 // startMini starts a miniredis with a manual clock, and returns it with a client and the initial
-// time, which is a whole second.
+// time, which is a whole second. Keys expire only when the test calls FastForward.
 func startMini(t testing.TB) (*miniredis.Miniredis, *redis.Client, time.Time) {
 	t.Helper()
 	m := miniredis.RunT(t)
