@@ -3,10 +3,12 @@
 package postgres
 
 import (
+	"context"
 	"database/sql"
 	"os"
 	"regexp"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/quorum/httpquorum"
 	"github.com/distkit/distkit/ring"
@@ -58,4 +60,23 @@ func TestTableStatementTimeout(t *testing.T) {
 
 	require.NoError(t, store.Put(ctx, "cart", []byte("1")))
 	require.True(t, openReplica(t, table).Snapshot().Equal(store.Snapshot()))
+}
+
+// A node must restart even if reading its table takes longer than statement_timeout.
+func TestTableSlowScan(t *testing.T) {
+	db, table := newTable(t, "statement_timeout=1s")
+	table.DB.SetMaxOpenConns(1) // so that the last query reuses Scan's connection
+	db.exec(`INSERT INTO carts VALUES ('cart', '1');
+		ALTER TABLE carts RENAME TO stored;
+		CREATE VIEW carts AS SELECT key, value FROM stored, pg_sleep(1.5)`)
+	require.Equal(t, 1, openReplica(t, table).Snapshot().Len())
+
+	var timeout string
+	require.NoError(t, table.DB.QueryRowContext(t.Context(), "SHOW statement_timeout").Scan(&timeout))
+	require.Equal(t, "1s", timeout, "Set still needs the timeout")
+
+	db.exec(`CREATE OR REPLACE VIEW carts AS SELECT key, value FROM stored, pg_sleep(30)`)
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	require.Error(t, table.Scan(ctx, func(string, []byte) {}))
 }
