@@ -29,7 +29,7 @@ func TestAntiEntropy(t *testing.T) {
 		w.awaitProgress(200)
 		t.Logf("after %s: %d writes acknowledged, %d reads checked", change, len(acked), w.reads.Load())
 		assert.Zero(t, w.wrongReads.Swap(0), "wrong reads after %s", change)
-		assert.Zero(t, countMissingCopies(c, acked), "acknowledged writes on fewer than W owners after %s", change)
+		assert.Zero(t, countMissingCopies(c, acked, writeQuorum), "acknowledged writes on fewer than W owners after %s", change)
 	}
 	w.awaitProgress(1000)
 
@@ -43,8 +43,37 @@ func TestAntiEntropy(t *testing.T) {
 	verify("adding d")
 }
 
-// countMissingCopies counts the writes that some read quorum would miss. It reads the tables directly.
-func countMissingCopies(c *cluster, writes []write) (missing int) {
+// A node dies while it holds one of the two copies of many writes. No read may miss a write at any point in its
+// retirement, and afterward every owner must hold the writes that came before it.
+func TestRetirement(t *testing.T) {
+	beginDrill(t)
+	c := newCluster(t, startPostgres(t))
+	c.repairSeconds = 30 // AwaitRepair waits for a routine round
+	c.startNginx()
+	c.start(nodeNames...)
+	c.awaitSettled()
+	w := startWorkload(c)
+	w.awaitProgress(1000)
+
+	kill(t, c.nodes["d"].cmd)
+	delete(c.nodes, "d")
+	before := w.endGracePeriod()
+	require.NoError(t, c.retire("d"))
+	assert.Zero(t, countMissingCopies(c, before, replicas), "earlier writes on fewer than N owners")
+	for name := range c.nodes {
+		awaitBody(t, c.url(name)+"/members", "3")
+	}
+
+	w.awaitProgress(200)
+	acked := w.endGracePeriod()
+	t.Logf("%d writes acknowledged, %d reads checked", len(acked), w.reads.Load())
+	assert.Zero(t, w.wrongReads.Load(), "wrong reads")
+	assert.Zero(t, countMissingCopies(c, acked, writeQuorum), "acknowledged writes on fewer than W owners")
+	assert.ErrorContains(t, c.retire("c"), "at least N members")
+}
+
+// countMissingCopies counts the writes that fewer than want owners hold. It reads the tables directly.
+func countMissingCopies(c *cluster, writes []write, want int) (missing int) {
 	var placement ring.Live
 	tables := map[string]map[string]string{}
 	for name := range c.nodes {
@@ -54,7 +83,7 @@ func countMissingCopies(c *cluster, writes []write) (missing int) {
 	for _, w := range writes {
 		owners := placement.Load().AppendOwnersString(nil, w.key, replicas)
 		holders := slices.DeleteFunc(owners, func(name string) bool { return !w.visibleIn(tables[name][w.key]) })
-		if len(holders) < writeQuorum {
+		if len(holders) < want {
 			missing++
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/distkit/distkit/examples/service/internal/servertest"
 	"github.com/distkit/distkit/internal/dev/testkit/exectest"
@@ -24,11 +25,15 @@ type cluster struct {
 	addrs map[string]string
 	nginx string // if set, the address through which all requests to the nodes go
 	nodes map[string]*process
+
+	repairSeconds int // the anti-entropy interval of the nodes that start later
 }
 
 // newCluster returns a cluster with no running nodes, and all its tables in db.
 func newCluster(t *testing.T, db *servertest.Postgres) *cluster {
 	c := &cluster{t: t, dsns: map[string]string{}, addrs: map[string]string{}, nodes: map[string]*process{}}
+	// With this interval, only a start or a ring change repairs a row, so a routine round cannot hide a bad refill.
+	c.repairSeconds = 3600
 	for _, name := range nodeNames {
 		c.dsns[name] = db.DSN()
 		c.addrs[name] = servertest.UnusedAddr(t)
@@ -65,6 +70,7 @@ func (c *cluster) start(names ...string) {
 	for _, name := range names {
 		c.nodes[name] = startProgram(c.t, "node", config{
 			Addr: c.addrs[name], DSN: c.dsns[name], Name: name, URL: c.url(name), Seed: c.url(nodeNames[0]), Dir: c.t.TempDir(),
+			RepairSeconds: c.repairSeconds,
 		})
 		awaitBody(c.t, c.url(name)+"/members", strconv.Itoa(len(c.nodes)))
 	}
@@ -77,6 +83,12 @@ func (c *cluster) awaitSettled() {
 	for name := range c.nodes {
 		awaitBody(c.t, c.url(name)+"/settled", "true")
 	}
+}
+
+// retire has the seed retire a member. It bypasses nginx, whose timeout is shorter than a retirement.
+func (c *cluster) retire(member string) error {
+	_, err := callWithin(c.t.Context(), 10*time.Minute, "POST", "http://"+c.addrs[nodeNames[0]]+"/retire/"+member, "")
+	return err
 }
 
 func awaitBody(t *testing.T, url, want string) {

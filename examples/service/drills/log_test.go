@@ -21,7 +21,7 @@ import (
 // Patterns for the causes that a line can give.
 const (
 	noDatabase = `dial unix .*PGSQL.*: connect: (no such file or directory|connection refused)`
-	refused    = `dial tcp 127\.1\.[0-9.:]+: connect: connection refused`
+	refused    = `dial tcp 127\.[0-9.:]+: connect: connection refused`
 	deadline   = `context deadline exceeded`
 )
 

@@ -30,6 +30,7 @@ const secret = "5ec2e7"
 type config struct {
 	Addr, DSN            string
 	Name, URL, Seed, Dir string // for a node
+	RepairSeconds        int    // a node's anti-entropy interval
 	Redis                string // for the service
 }
 
@@ -90,7 +91,11 @@ func startPostgres(t *testing.T) *servertest.Postgres {
 
 // call sends a request, and returns the body of a successful response.
 func call(ctx context.Context, method, url, body string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	return callWithin(ctx, time.Minute, method, url, body)
+}
+
+func callWithin(ctx context.Context, timeout time.Duration, method, url, body string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	resp, err := http.DefaultClient.Do(must(http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))))
 	if err != nil {
