@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"time"
@@ -10,14 +12,26 @@ import (
 )
 
 const (
+	maxKey         = 1 << 10   // keys travel in URLs, and every node keeps its keys in memory
 	maxValue       = 512 << 10 // leaves room for a row's header under httpquorum's limit
 	requestTimeout = 5 * time.Second
 )
 
-func (n *node) get(w http.ResponseWriter, r *http.Request) {
+// withKey returns a handler that passes the request's key to f, unless it is too long.
+func withKey(f func(w http.ResponseWriter, r *http.Request, key string)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		key := r.PathValue("key")
+		if len(key) > maxKey {
+			http.Error(w, fmt.Sprintf("the key has %d bytes, want at most %d", len(key), maxKey), http.StatusBadRequest)
+			return
+		}
+		f(w, r, key)
+	}
+}
+
+func (n *node) get(w http.ResponseWriter, r *http.Request, key string) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	key := r.PathValue("key")
 	result, err := quorum.Read(ctx, n.coordinator, n.owners(key), n.client.Read(key, newer))
 	switch {
 	case err != nil:
@@ -30,24 +44,27 @@ func (n *node) get(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (n *node) put(w http.ResponseWriter, r *http.Request) {
+func (n *node) put(w http.ResponseWriter, r *http.Request, key string) {
 	value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxValue))
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		http.Error(w, fmt.Sprintf("the value has more than %d bytes", maxValue), http.StatusRequestEntityTooLarge)
+		return
+	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	n.write(w, r, newRow(n.clock.Now(), kindValue, value))
+	n.write(w, r, key, newRow(n.clock.Now(), kindValue, value))
 }
 
-func (n *node) delete(w http.ResponseWriter, r *http.Request) {
-	n.write(w, r, newRow(n.clock.Now(), kindTombstone, nil))
+func (n *node) delete(w http.ResponseWriter, r *http.Request, key string) {
+	n.write(w, r, key, newRow(n.clock.Now(), kindTombstone, nil))
 }
 
 // write replicates row. After an error, the write can still take effect.
-func (n *node) write(w http.ResponseWriter, r *http.Request, row []byte) {
+func (n *node) write(w http.ResponseWriter, r *http.Request, key string, row []byte) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	key := r.PathValue("key")
 	if _, err := quorum.Write(ctx, n.coordinator, n.owners(key), n.client.Write(key, row)); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return

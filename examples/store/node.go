@@ -120,9 +120,9 @@ func (n *node) routes(ctx context.Context) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("/gossip", n.gossip)
 	mux.Handle("/replica", n.replica)
-	mux.HandleFunc("GET /keys/{key}", n.get)
-	mux.HandleFunc("PUT /keys/{key}", n.put)
-	mux.HandleFunc("DELETE /keys/{key}", n.delete)
+	mux.Handle("GET /keys/{key}", withKey(n.get))
+	mux.Handle("PUT /keys/{key}", withKey(n.put))
+	mux.Handle("DELETE /keys/{key}", withKey(n.delete))
 	mux.Handle("POST /admin/repair", command(ctx, n.awaitRepair))
 	mux.Handle("POST /admin/retire/{member}", command(ctx, n.retire))
 	return mux

@@ -10,7 +10,7 @@ import (
 )
 
 // A row is a big-endian timestamp, a kind and a value, so comparing rows as bytes orders them by time,
-// and breaks ties the same way on every node. A write through a node whose clock is behind can lose to an earlier one.
+// and breaks ties the same way on every node.
 const (
 	timestampSize = 8
 	headerSize    = timestampSize + 1
