@@ -36,8 +36,8 @@
 //   - On the real clock, wait for events instead of fixed times, and be generous with a timeout that
 //     only detects a hang. The script .ci/pause simulates a busy machine.
 //   - Wrap a tight memory measurement in [WithoutNewThreads].
-//   - Skip a test if it lacks any program other than go and sh, even git. exectest.LookPath and
-//     exectest.StartRedis do this.
+//   - Skip a test if it lacks any program other than go and sh, even git, and look for it only in
+//     PATH. exectest.LookPath and exectest.StartRedis do this.
 //   - In a randomized test, draw both small and large values with [Amount], and report the failing seed
 //     or case with [Seeds] or [Cases].
 //   - In a testdata/*.txt golden file, introduce each case with a sentence that says what to look for.
