@@ -179,3 +179,20 @@ func TestExpiredHintsInReplays(t *testing.T) {
 		})
 	}
 }
+
+// The sends can take hours, and a process that exits meanwhile must already have scheduled the repair.
+func TestExpiredHintsAreReportedBeforeSends(t *testing.T) {
+	var reports []int
+	l := open(t, t.TempDir(), hints.WithExpired(func(_ string, n int) { reports = append(reports, n) }))
+	later := noon.Add(4 * time.Hour)
+	for _, at := range []time.Time{noon, noon, later} {
+		require.NoError(t, l.PutAt(at, hints.Hint{Owner: "a", Key: "k", Value: []byte("v")}))
+	}
+	var beforeSend []int
+	require.NoError(t, hints.ReplayAt(t.Context(), later, l, "a", func(context.Context, hints.Hint) error {
+		beforeSend = reports
+		return nil
+	}))
+	require.Equal(t, []int{2}, beforeSend)
+	require.Equal(t, []int{2}, reports)
+}
