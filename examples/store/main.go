@@ -7,14 +7,15 @@
 //	./store -name b -listen 127.0.0.1:8002 -seeds 127.0.0.1:8001,127.0.0.1:8003 &
 //	./store -name c -listen 127.0.0.1:8003 -seeds 127.0.0.1:8001,127.0.0.1:8002 &
 //
-// Any node serves any key. Requests fail with status 503 in the first few seconds, while the nodes find each other:
+// Any node serves any key. Requests can fail in the first few seconds, while the nodes find each other:
 //
-//	curl --retry 5 -X PUT --data-binary blue 127.0.0.1:8001/keys/color
+//	curl --retry 5 --retry-connrefused -X PUT --data-binary blue 127.0.0.1:8001/keys/color
 //	curl --retry 5 127.0.0.1:8002/keys/color
 //	curl --retry 5 -X DELETE 127.0.0.1:8003/keys/color
 //
 // Any node also runs the operator's commands, which take a few minutes. Run one at a time.
-// To add a node, or replace one's disk, wait for repair before and after you start it:
+// To add a node, or replace one's disk, wait for repair, start the node, and once it logs that it is serving,
+// wait again:
 //
 //	curl -X POST 127.0.0.1:8001/admin/repair
 //	./store -name d -listen 127.0.0.1:8004 -seeds 127.0.0.1:8001,127.0.0.1:8002 &
