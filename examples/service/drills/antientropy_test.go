@@ -43,8 +43,8 @@ func TestAntiEntropy(t *testing.T) {
 	verify("adding d")
 }
 
-// A node dies while it holds one of the two copies of many writes. No read may miss a write at any point in its
-// retirement, and afterward every owner must hold the writes that came before it.
+// This test retires a node by the steps in docs/quorum.md#operate-a-store. The node dies while it holds one of the
+// two copies of many writes, and no read may miss a write at any point.
 func TestRetirement(t *testing.T) {
 	beginDrill(t)
 	c := newCluster(t, startPostgres(t))
@@ -58,7 +58,11 @@ func TestRetirement(t *testing.T) {
 	kill(t, c.nodes["d"].cmd)
 	delete(c.nodes, "d")
 	before := w.endGracePeriod()
-	require.NoError(t, c.retire("d"))
+	t.Logf("removing d now would leave %d writes on fewer than W owners", countMissingCopies(c, before, writeQuorum))
+	require.NoError(t, c.operate("/repair?stopped=d"))
+	assert.Zero(t, countMissingCopies(c, before, writeQuorum), "earlier writes that removing d leaves on fewer than W owners")
+	require.NoError(t, c.operate("/remove/d"))
+	require.NoError(t, c.operate("/repair"))
 	assert.Zero(t, countMissingCopies(c, before, replicas), "earlier writes on fewer than N owners")
 	for name := range c.nodes {
 		awaitBody(t, c.url(name)+"/members", "3")
@@ -69,10 +73,11 @@ func TestRetirement(t *testing.T) {
 	t.Logf("%d writes acknowledged, %d reads checked", len(acked), w.reads.Load())
 	assert.Zero(t, w.wrongReads.Load(), "wrong reads")
 	assert.Zero(t, countMissingCopies(c, acked, writeQuorum), "acknowledged writes on fewer than W owners")
-	assert.ErrorContains(t, c.retire("c"), "at least N members")
+	assert.ErrorContains(t, c.operate("/repair?stopped=c"), "at least N members")
 }
 
-// countMissingCopies counts the writes that fewer than want owners hold. It reads the tables directly.
+// countMissingCopies counts the writes that fewer than want owners hold. It places keys on c.nodes, even if the
+// nodes' rings still differ, and reads the tables directly.
 func countMissingCopies(c *cluster, writes []write, want int) (missing int) {
 	var placement ring.Live
 	tables := map[string]map[string]string{}

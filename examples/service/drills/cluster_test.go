@@ -85,9 +85,9 @@ func (c *cluster) awaitSettled() {
 	}
 }
 
-// retire has the seed retire a member. It bypasses nginx, whose timeout is shorter than a retirement.
-func (c *cluster) retire(member string) error {
-	_, err := callWithin(c.t.Context(), 10*time.Minute, "POST", "http://"+c.addrs[nodeNames[0]]+"/retire/"+member, "")
+// operate runs an operator's command on the seed. It bypasses nginx, which would time out after a minute.
+func (c *cluster) operate(path string) error {
+	_, err := callWithin(c.t.Context(), 10*time.Minute, "POST", "http://"+c.addrs[nodeNames[0]]+path, "")
 	return err
 }
 

@@ -51,21 +51,13 @@ func runNode(c config) {
 	}, httpquorum.WithSecret(clusterSecret)))
 	serveKeys(must(quorum.New(replicas, readQuorum, writeQuorum, quorum.WithHealth(members.Up))), client, live)
 	http.HandleFunc("/members", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, live.Load().Len()) })
-	http.HandleFunc("POST /retire/{member}", func(w http.ResponseWriter, r *http.Request) {
-		respond(w, "", retire(r.Context(), client, live, members, r.PathValue("member")))
+	http.HandleFunc("POST /repair", func(w http.ResponseWriter, r *http.Request) {
+		respond(w, "", httpquorum.AwaitRepair(r.Context(), client, live, r.FormValue("stopped")))
+	})
+	http.HandleFunc("POST /remove/{member}", func(w http.ResponseWriter, r *http.Request) {
+		respond(w, "", members.Remove(r.PathValue("member")))
 	})
 	check(httpquorum.AntiEntropy(ctx, client, replica, time.Duration(c.RepairSeconds)*time.Second))
-}
-
-// retire follows docs/quorum.md#operate-a-store to remove a member that has stopped.
-func retire(ctx context.Context, client *httpquorum.Client, live *ring.Live, members *gossip.Table, member string) error {
-	if err := httpquorum.AwaitRepair(ctx, client, live, member); err != nil {
-		return err
-	}
-	if err := members.Remove(member); err != nil {
-		return err
-	}
-	return httpquorum.AwaitRepair(ctx, client, live, "")
 }
 
 // serveKeys serves quorum reads and writes. An absent key reads as an empty body.
