@@ -83,12 +83,18 @@ func (p *process) kill() {
 	_ = p.cmd.Wait() // reports the kill
 }
 
-// awaitReplica waits until a new node has compared its rows with its peers', which it cannot do while one is down.
-func (p *process) awaitReplica() {
+// replicaClient returns a client that calls p's replica directly.
+func (p *process) replicaClient() *httpquorum.Client {
 	secret, err := distkit.ParseSecret(testSecret)
 	require.NoError(p.t, err)
 	client, err := httpquorum.NewClient(func(string) string { return "http://" + p.address + "/replica" }, httpquorum.WithSecret(secret))
 	require.NoError(p.t, err)
+	return client
+}
+
+// awaitReplica waits until a new node has compared its rows with its peers', which it cannot do while one is down.
+func (p *process) awaitReplica() {
+	client := p.replicaClient()
 	eventually(p.t, func(t *assert.CollectT) {
 		var err error
 		for key := range 100 { // with more than three nodes, a node owns only some keys

@@ -33,15 +33,17 @@ func (n *node) get(w http.ResponseWriter, r *http.Request, key string) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
 	result, err := quorum.Read(ctx, n.coordinator, n.owners(key), n.client.Read(key, newer))
-	switch {
-	case err != nil:
+	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-	case result.Value == nil || isTombstone(result.Value):
-		http.NotFound(w, r)
-	default:
-		w.Header().Set("Content-Type", "application/octet-stream")
-		w.Write(result.Value[headerSize:])
+		return
 	}
+	n.observe(result.Value)
+	if result.Value == nil || isTombstone(result.Value) {
+		http.NotFound(w, r)
+		return
+	}
+	w.Header().Set("Content-Type", "application/octet-stream")
+	w.Write(result.Value[headerSize:])
 }
 
 func (n *node) put(w http.ResponseWriter, r *http.Request, key string) {

@@ -13,13 +13,16 @@
 //	curl --retry 5 127.0.0.1:8002/keys/color
 //	curl --retry 5 -X DELETE 127.0.0.1:8003/keys/color
 //
-// Any node also runs the operator's commands, which take a few minutes. Run one at a time.
-// To add a node, or replace one's disk, wait for repair, start the node, and once it logs that it is serving,
-// wait again:
+// Any node also runs the operator's commands, which take a few minutes. Run one at a time, and wait for
+// repair before any planned change:
 //
 //	curl -X POST 127.0.0.1:8001/admin/repair
+//
+// To add a node, or replace a dead one under its name, start it empty. Then wait for repair on that node,
+// which ensures that it is in the ring:
+//
 //	./store -name d -listen 127.0.0.1:8004 -seeds 127.0.0.1:8001,127.0.0.1:8002 &
-//	curl -X POST 127.0.0.1:8001/admin/repair
+//	curl --retry 5 --retry-connrefused -X POST 127.0.0.1:8004/admin/repair
 //
 // To retire a node, first stop it for good. Three nodes must remain. If the command is interrupted, repeat it,
 // and if it reports that the node is no longer in the ring, wait for repair instead:

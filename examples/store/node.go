@@ -49,10 +49,10 @@ func run(ctx context.Context, c config) error {
 	if err := n.initMembership(); err != nil {
 		return err
 	}
-	if err := n.initReplica(ctx); err != nil {
+	if err := n.initCoordinator(); err != nil {
 		return err
 	}
-	if err := n.initCoordinator(); err != nil {
+	if err := n.initReplica(ctx); err != nil {
 		return err
 	}
 	return n.serve(ctx)
@@ -70,23 +70,24 @@ func (n *node) initMembership() (err error) {
 	return n.members.Join(n.name, 1, "")
 }
 
-func (n *node) initReplica(ctx context.Context) (err error) {
-	if n.store, err = httpquorum.NewIndexedStore(ctx, n.disk, &n.ring, merge); err != nil {
-		return err
-	}
-	n.replica, err = httpquorum.NewHandler(n.name, n.store, nil, httpquorum.WithSecret(n.secret),
-		httpquorum.WithAntiEntropy(n.store, &n.ring, replicas, filepath.Join(n.dir, "refilling")))
-	return err
-}
-
 func (n *node) initCoordinator() (err error) {
-	if n.clock, err = hlc.New(); err != nil {
+	// By default, a clock lags for a while after its VM resumes, and its writes would lose to earlier ones.
+	if n.clock, err = hlc.New(hlc.WithMaxJump(0)); err != nil {
 		return err
 	}
 	if n.client, err = httpquorum.NewClient(n.replicaURL, httpquorum.WithSecret(n.secret)); err != nil {
 		return err
 	}
 	n.coordinator, err = quorum.New(replicas, readQuorum, writeQuorum, quorum.WithHealth(n.members.Up))
+	return err
+}
+
+func (n *node) initReplica(ctx context.Context) (err error) {
+	if n.store, err = httpquorum.NewIndexedStore(ctx, n.disk, &n.ring, n.merge); err != nil {
+		return err
+	}
+	n.replica, err = httpquorum.NewHandler(n.name, n.store, nil, httpquorum.WithSecret(n.secret),
+		httpquorum.WithAntiEntropy(n.store, &n.ring, replicas, filepath.Join(n.dir, "refilling")))
 	return err
 }
 

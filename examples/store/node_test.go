@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distkit/distkit/quorum"
+	"github.com/distkit/distkit/vclock/hlc"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -40,6 +42,18 @@ func TestRequests(t *testing.T) {
 		require.NoError(t, c.cmd.Wait())
 	}
 	assert.Contains(t, a.expect("POST", "/admin/retire/"+c.name, "", http.StatusInternalServerError), "at least N members")
+}
+
+// A write must replace a row from a node whose clock is ahead, within the maximum drift.
+func TestClockSkew(t *testing.T) {
+	t.Parallel()
+	nodes := startCluster(t, 3)
+	row := newRow(hlc.TimestampOf(time.Now().Add(450*time.Millisecond), 0), kindValue, []byte("earlier"))
+	for _, p := range nodes {
+		require.NoError(t, p.replicaClient().Put(t.Context(), quorum.Target{Node: p.name, Owner: p.name}, "color", row))
+	}
+	nodes[0].expect("PUT", "/keys/color", "later", http.StatusNoContent)
+	assert.Equal(t, "later", nodes[1].expect("GET", "/keys/color", "", http.StatusOK))
 }
 
 // A node is killed under load, and later all three are. No acknowledged write may be lost.

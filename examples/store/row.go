@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"log"
 
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/vclock/hlc"
@@ -35,9 +36,21 @@ func newer(a, b []byte) []byte {
 }
 
 // merge is newer for a replica, which also keeps invalid rows off its disk.
-func merge(stored, incoming []byte) ([]byte, error) {
+func (n *node) merge(stored, incoming []byte) ([]byte, error) {
 	if len(incoming) < headerSize {
 		return nil, quorum.Permanent(errors.New("the row is too short"))
 	}
+	n.observe(incoming)
 	return newer(stored, incoming), nil
+}
+
+// observe makes this node's later writes win over row, even if its wall clock is slightly behind the writer's.
+// A row from too far ahead is still kept, because rejecting it would stall repair.
+func (n *node) observe(row []byte) {
+	if row == nil {
+		return
+	}
+	if _, err := n.clock.Observe(hlc.Timestamp(binary.BigEndian.Uint64(row))); err != nil {
+		log.Printf("synchronize the hosts' clocks: %v", err)
+	}
 }
