@@ -33,7 +33,8 @@
 // To restore a node's directory from a backup, create the file "refilling" in it before you start the node.
 // For the full procedures, see https://github.com/distkit/distkit/blob/main/docs/quorum.md#operate-a-store.
 //
-// Keep the hosts' clocks synchronized, because a write through a node whose clock is behind can lose to an earlier one.
+// Keep the hosts' clocks synchronized. A write through a node whose clock is behind, as it is for ten seconds after
+// its VM resumes, can lose to an earlier write that the node has not seen.
 // DELETE leaves a small tombstone, which this program keeps forever.
 // The nodes authenticate each other, but not their clients, so keep /keys and /admin on a trusted network.
 package main

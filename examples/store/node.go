@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/distkit/distkit/quorum"
@@ -33,6 +34,7 @@ type node struct {
 	replica *httpquorum.Handler
 
 	clock       *hlc.Clock
+	skewLogged  atomic.Int64 // the minute in which clock skew was last logged
 	client      *httpquorum.Client
 	coordinator *quorum.Coordinator
 }
@@ -71,8 +73,7 @@ func (n *node) initMembership() (err error) {
 }
 
 func (n *node) initCoordinator() (err error) {
-	// By default, a clock lags for a while after its VM resumes, and its writes would lose to earlier ones.
-	if n.clock, err = hlc.New(hlc.WithMaxJump(0)); err != nil {
+	if n.clock, err = hlc.New(); err != nil {
 		return err
 	}
 	if n.client, err = httpquorum.NewClient(n.replicaURL, httpquorum.WithSecret(n.secret)); err != nil {

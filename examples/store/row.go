@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"log"
+	"time"
 
 	"github.com/distkit/distkit/quorum"
 	"github.com/distkit/distkit/vclock/hlc"
@@ -50,7 +51,8 @@ func (n *node) observe(row []byte) {
 	if row == nil {
 		return
 	}
-	if _, err := n.clock.Observe(hlc.Timestamp(binary.BigEndian.Uint64(row))); err != nil {
+	_, err := n.clock.Observe(hlc.Timestamp(binary.BigEndian.Uint64(row)))
+	if minute := time.Now().Unix() / 60; err != nil && n.skewLogged.Swap(minute) != minute {
 		log.Printf("synchronize the hosts' clocks: %v", err)
 	}
 }
