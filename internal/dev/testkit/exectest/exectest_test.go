@@ -68,8 +68,8 @@ func TestRedisWithBadArgument(t *testing.T) {
 	if !HasRedis(t) {
 		t.Skip("redis-server is not in PATH")
 	}
-	_, err := NewRedis(t.TempDir(), "--no-such-option", "1")
-	assert.ErrorContains(t, err, "Bad directive")
+	_, err := NewRedis(t.TempDir(), "--databases", "many")
+	assert.ErrorContains(t, err, "FATAL CONFIG FILE ERROR")
 }
 
 // A server exits with the process that started it, even if it is paused and no cleanup runs.
