@@ -220,3 +220,46 @@ func TestInvalidateFuncWithConcurrentCalls(t *testing.T) {
 		}
 	})
 }
+
+// A load that fails during the scan holds the stale value until OnError returns. If the entry is evicted before the
+// scan reaches it, a later Get must still not join that load.
+func TestInvalidateFuncWithEvictedStaleValue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const key, stale, current = scanKeys, 10, 11 // the scan reaches this key last
+		s := newFakeStore(t, nil)
+		var down atomic.Bool
+		s.beforeCall = func(context.Context, string, int) error {
+			if down.Load() {
+				return errDown
+			}
+			return nil
+		}
+		reported := make(chan struct{})
+		backing := lru.Backing[int]{StaleIfError: time.Hour, OnError: func(int, error) { <-reported }}
+		c := newBacked(t, scanKeys, s, backing, lru.WithShards(1), lru.WithPolicy(lru.LRU))
+		defer assertClose(t, c)
+		for k := 1; k <= key; k++ {
+			require.NoError(t, c.Set(bg, k, stale))
+		}
+		c.Expire(key)
+		s.put(key, current)
+
+		var readers sync.WaitGroup
+		failAndEvict := sync.OnceFunc(func() {
+			down.Store(true)
+			readers.Go(func() { assertGet(t, c, key, stale) })
+			synctest.Wait()
+			down.Store(false)
+			require.NoError(t, c.Set(bg, 1, stale))
+			require.NoError(t, c.Resize(1))
+		})
+		c.InvalidateFunc(func(k int) bool {
+			failAndEvict()
+			return k == key
+		})
+		readers.Go(func() { assertGet(t, c, key, current) })
+		synctest.Wait()
+		close(reported)
+		readers.Wait()
+	})
+}
