@@ -3,7 +3,7 @@ module github.com/distkit/distkit/ratelimit/grpclimit
 go 1.27.0
 
 require (
-	github.com/distkit/distkit v0.0.0-20270109225728-fc25adf5eba5
+	github.com/distkit/distkit v0.0.0-20270110014905-7b00dc74f418
 	github.com/stretchr/testify v1.12.1
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261221170044-6871568f69e5
 	google.golang.org/grpc v1.86.0
