@@ -224,6 +224,14 @@ func TestInvalidateFuncWithConcurrentCalls(t *testing.T) {
 // A load that fails during the scan holds the stale value until OnError returns. If the entry is evicted before the
 // scan reaches it, a later Get must still not join that load.
 func TestInvalidateFuncWithEvictedStaleValue(t *testing.T) {
+	t.Run("StaleIfError", func(t *testing.T) { testEvictedStaleValue(t, lru.Backing[int]{StaleIfError: time.Hour}, 2*time.Minute) })
+	t.Run("RefreshAhead", func(t *testing.T) {
+		testEvictedStaleValue(t, lru.Backing[int]{RefreshAhead: 20 * time.Second}, 50*time.Second)
+	})
+}
+
+// testEvictedStaleValue invalidates a value of the given age, whose TTL is one minute.
+func testEvictedStaleValue(t *testing.T, backing lru.Backing[int], age time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		const key, stale, current = scanKeys, 10, 11 // the scan reaches this key last
 		s := newFakeStore(t, nil)
@@ -235,13 +243,13 @@ func TestInvalidateFuncWithEvictedStaleValue(t *testing.T) {
 			return nil
 		}
 		reported := make(chan struct{})
-		backing := lru.Backing[int]{StaleIfError: time.Hour, OnError: func(int, error) { <-reported }}
-		c := newBacked(t, scanKeys, s, backing, lru.WithShards(1), lru.WithPolicy(lru.LRU))
+		backing.OnError = func(int, error) { <-reported }
+		c := newBacked(t, scanKeys, s, backing, lru.WithShards(1), lru.WithPolicy(lru.LRU), lru.WithTTL(time.Minute))
 		defer assertClose(t, c)
 		for k := 1; k <= key; k++ {
 			require.NoError(t, c.Set(bg, k, stale))
 		}
-		c.Expire(key)
+		time.Sleep(age)
 		s.put(key, current)
 
 		var readers sync.WaitGroup
