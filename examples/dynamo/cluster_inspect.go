@@ -86,7 +86,8 @@ type State struct {
 	Siblings int // keys with concurrent values
 	Diverged int // keys with differing replicas or pending hints
 
-	divergedKeys map[string]bool // the keys counted in Diverged
+	divergedKeys map[string]bool     // the keys counted in Diverged
+	replicas     map[string]Replicas // what the counts summarize
 }
 
 func (c *Cluster) State() (State, error) {
@@ -95,7 +96,7 @@ func (c *Cluster) State() (State, error) {
 		return State{}, err
 	}
 	divergedKeys := map[string]bool{}
-	s := State{Keys: len(all), divergedKeys: divergedKeys}
+	s := State{Keys: len(all), divergedKeys: divergedKeys, replicas: all}
 	for _, n := range c.Running() {
 		s.Hints += n.Hints()
 		for _, key := range n.HintedKeys() {

@@ -131,9 +131,11 @@ func (s *scenario) runSteps(ctx context.Context) error {
 			s.cluster.Heal() // in case the script stopped during the partition
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
-		if err := s.report.printRow(p.name, tally, s.cluster); err != nil {
+		state, err := s.cluster.State()
+		if err != nil {
 			return err
 		}
+		s.report.printRow(p.name, tally, state)
 	}
 	showUntil := s.show(step{steps, steps, "Traffic stops and every replica is verified", "Watch the replicas converge around the ring."})
 	if err := s.quiesce(ctx); err != nil {
@@ -440,30 +442,32 @@ const (
 )
 
 // awaitConvergence waits until all hints are delivered and all replicas match. It ignores
-// differences in keys that users have modified.
-func (s *scenario) awaitConvergence(ctx context.Context, limit time.Duration) (took time.Duration, err error) {
-	start := time.Now()
+// differences in keys that users have modified, and returns the last state that it saw.
+func (s *scenario) awaitConvergence(ctx context.Context, limit time.Duration) (state State, err error) {
 	err = withTimeout(ctx, limit, func(ctx context.Context) error {
 		var failed error
 		err := await(ctx, "the replicas have not converged", func() bool {
-			var state State
 			state, failed = s.cluster.State()
 			return failed != nil || state.Hints == 0 && !s.driver.history.tracksAny(state.divergedKeys)
 		})
 		return errors.Join(err, failed)
 	})
-	return time.Since(start), err
+	return state, err
 }
 
 // quiesce waits for the final convergence and records whether it happened and how long it took.
 func (s *scenario) quiesce(ctx context.Context) error {
-	took, err := s.awaitConvergence(ctx, convergeTimeout)
+	start := time.Now()
+	state, err := s.awaitConvergence(ctx, convergeTimeout)
+	took := time.Since(start)
 	if err != nil && (ctx.Err() != nil || took < convergeTimeout) {
 		return err
 	}
 	s.report.converged = err == nil
 	s.report.convergeTime = took
-	return s.report.printRow("quiet", Tally{}, s.cluster)
+	s.report.final = state
+	s.report.printRow("quiet", Tally{}, state)
+	return nil
 }
 
 // withTimeout calls f with a context that times out after d.

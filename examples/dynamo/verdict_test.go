@@ -54,12 +54,36 @@ func TestVerdict(t *testing.T) {
 				r.out = &out
 				r.clients = new(hll.Sketch)
 				r.sides = make([][]string, 2)
+				var err error
+				r.final, err = cluster.State()
+				require.NoError(t, err)
 				r.printVerdict(r.printChecks(cluster, d))
 				assert.Equal(t, c.want, lastLine(out.String()))
 				assert.Equal(t, c.want == violated, strings.Contains(out.String(), "VIOLATED"), out.String())
 			})
 		})
 	}
+}
+
+// A purge removes a tombstone from one node at a time, and can begin just after the replicas have converged.
+func TestVerdictDuringPurge(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cluster, client := testCluster(t, memoryPlatform(), testSettings)
+		d := &driver{client: client, clients: 1, history: newHistory(), exact: newExactUsage()}
+		require.NoError(t, d.writeKeysToDelete(t.Context()).Error)
+		require.NoError(t, d.deleteKeys(t.Context()).Error)
+		var out strings.Builder
+		r := &report{out: &out, clients: new(hll.Sketch), sides: make([][]string, 2)}
+		s := &scenario{cluster: cluster, driver: d, report: r}
+		require.NoError(t, s.quiesce(t.Context()))
+
+		for _, key := range d.history.deletedKeys() {
+			_, err := cluster.Running()[0].Engine().Delete(key)
+			require.NoError(t, err)
+		}
+		assert.NoError(t, r.printChecks(cluster, d))
+	})
 }
 
 // A script that times out has failed, but one that the user stops has no verdict.
