@@ -91,18 +91,19 @@ type State struct {
 }
 
 func (c *Cluster) State() (State, error) {
-	all, err := c.Inspect()
-	if err != nil {
-		return State{}, err
-	}
-	divergedKeys := map[string]bool{}
-	s := State{Keys: len(all), divergedKeys: divergedKeys, replicas: all}
+	// Read the hints first, or one that is delivered during the scan would appear in neither place.
+	hints, divergedKeys := 0, map[string]bool{}
 	for _, n := range c.Running() {
-		s.Hints += n.Hints()
+		hints += n.Hints()
 		for _, key := range n.HintedKeys() {
 			divergedKeys[key] = true
 		}
 	}
+	all, err := c.Inspect()
+	if err != nil {
+		return State{}, err
+	}
+	s := State{Keys: len(all), Hints: hints, divergedKeys: divergedKeys, replicas: all}
 	for key, replicas := range all {
 		var first *node.Versions
 		siblings := false
